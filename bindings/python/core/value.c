@@ -2,6 +2,7 @@
 /* Converts keys and values between Python objects and the library's types. */
 #include "core.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 int core_bytes_from(PyObject *object, meshsync_bytes *out, PyObject **kept)
@@ -159,36 +160,72 @@ static int pack_sequence(struct core_buf *out, PyObject *object, int depth)
     return failed;
 }
 
+struct pack_member {
+    PyObject *key, *item; /* Owned, because packing an item may run code that changes the dict. */
+    const char *name;
+    Py_ssize_t len;
+};
+
+enum { PACK_FEW_MEMBERS = 16 };
+
+static int pack_member_order(const void *left, const void *right)
+{
+    const struct pack_member *a = left, *b = right;
+    const int order = a->name[0] != b->name[0]
+                          ? (uint8_t)a->name[0] - (uint8_t)b->name[0]
+                          : memcmp(a->name, b->name, (size_t)(a->len < b->len ? a->len : b->len));
+    return order != 0 ? order : (a->len > b->len) - (a->len < b->len);
+}
+
+static void pack_sort(struct pack_member *members, Py_ssize_t count)
+{
+    if (count > PACK_FEW_MEMBERS) {
+        qsort(members, (size_t)count, sizeof *members, pack_member_order);
+        return;
+    }
+    for (Py_ssize_t i = 1; i < count; i++) {
+        const struct pack_member next = members[i];
+        Py_ssize_t at = i;
+        for (; at > 0 && pack_member_order(&members[at - 1], &next) > 0; at--) {
+            members[at] = members[at - 1];
+        }
+        members[at] = next;
+    }
+}
+
 static int pack_map(struct core_buf *out, PyObject *object, int depth)
 {
-    PyObject *keys = PyDict_Keys(object);
-    if (keys == NULL) {
-        return -1;
-    }
-    const Py_ssize_t count = PyList_Size(keys);
-    int failed = 0;
-    for (Py_ssize_t i = 0; failed == 0 && i < count; i++) {
-        if (!PyUnicode_Check(PyList_GetItem(keys, i))) {
+    const Py_ssize_t most = PyDict_Size(object);
+    struct pack_member few[PACK_FEW_MEMBERS], next;
+    struct pack_member *members =
+        most <= PACK_FEW_MEMBERS ? few : PyMem_Calloc((size_t)most, sizeof next);
+    Py_ssize_t count = 0, position = 0;
+    int failed = pack_done(members != NULL);
+    while (failed == 0 && count < most && PyDict_Next(object, &position, &next.key, &next.item)) {
+        Py_INCREF(next.key);
+        Py_INCREF(next.item);
+        const bool text = PyUnicode_CheckExact(next.key) || PyUnicode_Check(next.key);
+        if (!text) {
             PyErr_Format(PyExc_TypeError, "cannot store a dict unless its keys are str: found %R",
-                         PyList_GetItem(keys, i));
-            failed = -1;
+                         next.key);
         }
+        next.name = text ? PyUnicode_AsUTF8AndSize(next.key, &next.len) : NULL;
+        failed = next.name != NULL ? 0 : -1;
+        members[count++] = next;
     }
-    /* Sorting by code point gives the same order as sorting by UTF-8 bytes. */
-    failed = failed != 0 ? -1 : PyList_Sort(keys);
-    failed = failed != 0 ? -1 : pack_done(core_mp_put_head(out, CORE_MP_MAP, (size_t)count, 0));
-    for (Py_ssize_t i = 0; failed == 0 && i < count; i++) {
-        PyObject *key = PyList_GetItem(keys, i);
-        PyObject *item = PyDict_GetItemWithError(object, key);
-        Py_XINCREF(item);
-        if (item == NULL && !PyErr_Occurred()) {
-            PyErr_SetString(PyExc_RuntimeError, "dict changed while it was being stored");
-        }
-        failed = item == NULL ? -1 : pack_str(out, key);
-        failed = failed != 0 ? -1 : core_pack(out, item, depth + 1);
-        Py_XDECREF(item);
+    if (failed == 0) {
+        pack_sort(members, count);
+        failed = pack_done(core_mp_put_head(out, CORE_MP_MAP, (size_t)count, 0));
     }
-    Py_DECREF(keys);
+    for (const struct pack_member *one = members; count > 0; count--, one++) {
+        failed = failed != 0 ? -1 : pack_data(out, CORE_MP_STR, 0, one->name, (size_t)one->len);
+        failed = failed != 0 ? -1 : core_pack(out, one->item, depth + 1);
+        Py_DECREF(one->key);
+        Py_DECREF(one->item);
+    }
+    if (members != few) {
+        PyMem_Free(members);
+    }
     return failed;
 }
 

@@ -2,6 +2,7 @@
 """Dicts in a table without columns merge by member, as rows do by cell."""
 
 import contextlib
+import contextvars
 import random
 import tarfile
 import threading
@@ -188,3 +189,39 @@ def test_dicts_read_as_rows_do(sites, exchange, seed, other):
                 key: {name: n for name, n in row.items() if n is not None}
                 for key, row in one.table("rows").items()}
             assert listed(one) == listed(one, "rows")
+
+
+@pytest.mark.parametrize("arrives", ["before", "during"])
+def test_an_assignment_after_new_keys_edits_a_stored_dict(sites, tables, exchange, arrives):
+    """A run of new keys skips the lookups, but not beyond a stored key or a commit."""
+    def insert():
+        tables[1]["c"] = {"x": 1, "y": 1}
+        exchange(*sites)
+
+    if arrives == "before":
+        insert()
+    with sites[0].txn():
+        tables[0]["a"] = tables[0]["b"] = {"x": 0}
+        if arrives == "during":
+            thread = threading.Thread(target=contextvars.Context().run, args=[insert])
+            thread.start()
+            thread.join()
+        tables[0]["c"] = {"x": 2, "y": 1}
+    tables[1].patch("c", {"y": 3})
+    exchange(*sites)
+    assert tables[0]["c"] == {"x": 2, "y": 3} and listed(sites[0]) == {}
+
+
+def test_assignments_with_the_same_names_write_what_differs(sites, tables, exchange):
+    names = ["é", "", "ab", "a", "a\x01", *(f"m{n}" for n in range(20))]
+    first = dict.fromkeys(names, 1)
+    tables[0]["wide"] = first
+    exchange(*sites)
+    with sites[0].txn():
+        tables[0]["wide"] = {**first, "": "longer"}
+        tables[0]["wide"] = {**first, "": "longer", "é": [1]}
+    tables[1]["wide"] = {**first, "m9": None}
+    tables[1]["wide"] = {**first, "m9": None, "a": 1.0}
+    exchange(*sites)
+    merged = {**first, "": "longer", "é": [1], "m9": None, "a": 1.0}
+    assert repr(tables[2]["wide"]) == repr(dict(sorted(merged.items()))) and listed(sites[2]) == {}

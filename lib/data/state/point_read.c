@@ -7,6 +7,7 @@
 #include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "log/log.h"
+#include "state/excluded_rows.h"
 #include "state/history_available.h"
 #include "state/merge_rules.h"
 #include "state/read_error.h"
@@ -280,7 +281,8 @@ static inline bool view_show_plain(struct msy_view *view, meshsync_entry *entry)
     view->expiry_ms = msy_value_decode_timed(view->leaf.entries[0].payload, &entry->value);
     const meshsync_bytes stamps = msy_value_stamps(view->leaf.entries[0].payload, &entry->value);
     return stamps.len == 0 ||
-           ((stamps.data[0] & MSY_STAMPS_CONFLICT) == 0 && view->excludes == MSY_EXCLUDES_NONE);
+           ((stamps.data[0] & MSY_STAMPS_CONFLICT) == 0 &&
+            (view->excludes == MSY_EXCLUDES_NONE || !msy_view_may_exclude(view)));
 }
 
 static __attribute__((noinline)) meshsync_status

@@ -7,6 +7,7 @@
 
 #include "base/buf.h"
 #include "base/interrupt.h"
+#include "store/commit_count.h"
 #include "store/store_ops.h"
 
 enum { STORE_CHECKSUM_BYTES = 4 };
@@ -134,7 +135,13 @@ meshsync_status msy_store_commit(struct msy_store_txn *txn)
     } else if ((status = txn->ops->commit(txn)) != MESHSYNC_OK) {
         msy_shortcuts_roll_back(store);
     }
+    (void)atomic_fetch_add(&store->commits, 1);
     return status;
+}
+
+uint64_t msy_store_commits(struct msy_store *store)
+{
+    return store->read_only ? 0 : atomic_load(&store->commits) + 1;
 }
 
 void msy_store_abort(struct msy_store_txn *txn)

@@ -122,6 +122,7 @@ struct msy_store {
     _Atomic uint32_t timed;     /* enum msy_store_has: whether any value has an expiry time. */
     _Atomic uint32_t compacted; /* enum msy_store_has: whether any change was compacted. */
     uint64_t compactions;       /* Writer only. See msy_store_compactions(). */
+    _Atomic uint64_t commits;   /* See msy_store_commits(). */
     _Atomic uint32_t flagged;   /* Space flagged for verification, or 0; see corruption_list.c. */
     _Atomic uint64_t damage_total; /* The statistic `damage`. */
     _Atomic uint32_t damaged_count;

@@ -267,9 +267,36 @@ static bool mp_typed_data(struct msy_cursor *cursor, enum msy_msgpack_type type,
     return head.type == type ? true : mp_fail(cursor);
 }
 
+/* Returns the size of the next value if it is a short ASCII string, and otherwise 0. */
+static inline size_t mp_ascii_size(const struct msy_cursor *cursor)
+{
+    const size_t left = msy_cursor_left(cursor);
+    const uint8_t *at = cursor->at;
+    if (left == 0 || (*at & 0xe0) != 0xa0 || (*at & 0x1fu) >= left) {
+        return 0;
+    }
+    const size_t len = *at & 0x1fu;
+    uint8_t all = 0;
+    for (size_t i = 1; i <= len; i++) {
+        all |= at[i];
+    }
+    return all < 0x80 ? len + 1 : 0;
+}
+
+static inline bool mp_str(struct msy_cursor *cursor, meshsync_bytes *out)
+{
+    const size_t size = mp_ascii_size(cursor);
+    if (size == 0) {
+        return mp_typed_data(cursor, MSY_MP_STR, out);
+    }
+    *out = (meshsync_bytes){cursor->at + 1, size - 1};
+    cursor->at += size;
+    return true;
+}
+
 bool msy_mp_str(struct msy_cursor *cursor, meshsync_bytes *out)
 {
-    return mp_typed_data(cursor, MSY_MP_STR, out);
+    return mp_str(cursor, out);
 }
 
 bool msy_mp_bin(struct msy_cursor *cursor, meshsync_bytes *out)
@@ -290,6 +317,25 @@ bool msy_mp_bin_copy(struct msy_cursor *cursor, void *out, size_t n)
     return true;
 }
 
+/* Returns the size of the next value if it is one of the commonest scalars, and otherwise 0. */
+static inline size_t mp_common_size(const struct msy_cursor *cursor)
+{
+    const size_t left = msy_cursor_left(cursor);
+    const uint8_t *at = cursor->at;
+    if (left == 0) {
+        return 0;
+    }
+    switch (*at) {
+    case MP_NIL:
+    case MP_FALSE:
+    case MP_TRUE: return 1;
+    case MP_UINT8: return left >= 2 && at[1] >= 128 ? 2 : 0;
+    case MP_UINT16: return left >= 3 && at[1] != 0 ? 3 : 0;
+    case MP_FLOAT64: return left >= 9 && (at[1] & 0x7f) != 0x7f ? 9 : 0; /* It is no NaN. */
+    default: return *at < 0x80 || *at >= MP_NEGATIVE_FIXINT ? 1 : mp_ascii_size(cursor);
+    }
+}
+
 /* An array or map whose elements are being read. */
 struct mp_level {
     uint64_t left; /* Remaining values; for a map, keys and values. */
@@ -302,10 +348,12 @@ struct mp_level {
 static bool mp_key(struct msy_cursor *cursor, struct mp_level *level)
 {
     meshsync_bytes key;
-    if (!msy_mp_str(cursor, &key)) {
+    if (!mp_str(cursor, &key)) {
         return false;
     }
-    if (!level->first && msy_bytes_compare(level->last_key, key) >= 0) {
+    const meshsync_bytes last = level->last_key;
+    const bool ascends = last.len > 0 && key.len > 0 && last.data[0] < key.data[0];
+    if (!level->first && !ascends && msy_bytes_compare(last, key) >= 0) {
         return mp_fail(cursor);
     }
     level->first = false;
@@ -314,7 +362,7 @@ static bool mp_key(struct msy_cursor *cursor, struct mp_level *level)
     return true;
 }
 
-bool msy_mp_raw(struct msy_cursor *cursor, meshsync_bytes *raw)
+__attribute__((noinline)) static bool mp_raw_any(struct msy_cursor *cursor, meshsync_bytes *raw)
 {
     struct mp_level levels[MSY_MSGPACK_DEPTH_MAX];
     uint32_t depth = 0;
@@ -326,13 +374,16 @@ bool msy_mp_raw(struct msy_cursor *cursor, meshsync_bytes *raw)
             !mp_key(cursor, &levels[depth - 1])) {
             return false;
         }
-        if (!msy_mp_read(cursor, &head)) {
+        const size_t size = mp_common_size(cursor);
+        if (size > 0) {
+            cursor->at += size;
+        } else if (!msy_mp_read(cursor, &head)) {
             return false;
         }
         if (depth > 0) {
             levels[depth - 1].left -= 1;
         }
-        if (head.type == MSY_MP_ARRAY || head.type == MSY_MP_MAP) {
+        if (size == 0 && (head.type == MSY_MP_ARRAY || head.type == MSY_MP_MAP)) {
             /* Empty containers count as a level too, as they do in msgpack-c's depth limit. */
             if (depth == MSY_MSGPACK_DEPTH_MAX) {
                 return mp_fail(cursor);
@@ -347,6 +398,17 @@ bool msy_mp_raw(struct msy_cursor *cursor, meshsync_bytes *raw)
         }
     } while (depth > 0);
     *raw = (meshsync_bytes){start, (size_t)(cursor->at - start)};
+    return true;
+}
+
+bool msy_mp_raw(struct msy_cursor *cursor, meshsync_bytes *raw)
+{
+    const size_t size = mp_common_size(cursor);
+    if (size == 0) {
+        return mp_raw_any(cursor, raw);
+    }
+    *raw = (meshsync_bytes){cursor->at, size};
+    cursor->at += size;
     return true;
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/dynamic_array.h"
 #include "table/name_index.h"
+#include "table/row_stamps.h"
 #include "wire/msgpack_check.h"
 
 static int object_name_order(const void *cell, const void *name)
@@ -105,6 +106,58 @@ bool msy_object_decode(const meshsync_value *value, meshsync_bytes stamps, struc
     object->count = stamped ? object->count : object->members;
     object->stamps = stamped ? rest : object->stamps;
     return true;
+}
+
+bool msy_object_compare(const meshsync_value *a, const meshsync_value *b, uint8_t *differ,
+                        uint32_t *count)
+{
+    struct msy_cursor left, right;
+    uint32_t other = 0;
+    msy_cursor_init(&left, a->bytes);
+    msy_cursor_init(&right, b->bytes);
+    bool same = a->type == MESHSYNC_VALUE_MSGPACK && b->type == MESHSYNC_VALUE_MSGPACK &&
+                object_open(&left, MSY_OBJECT_MEMBERS_MAX, count) &&
+                object_open(&right, MSY_OBJECT_MEMBERS_MAX, &other) && *count == other;
+    for (uint32_t i = 0; same && i < *count; i++) {
+        const uint8_t *start = left.at;
+        meshsync_bytes name, member;
+        if (!object_next(&left, &name, &member)) {
+            return false;
+        }
+        /* No encoding is a prefix of another, so equal bytes need not be parsed again. */
+        const size_t head = (size_t)(member.data - start), room = msy_cursor_left(&right);
+        if (head + member.len <= room && memcmp(start, right.at, head + member.len) == 0) {
+            right.at += head + member.len;
+            continue;
+        }
+        same = head <= room && memcmp(start, msy_cursor_take(&right, head), head) == 0 &&
+               msy_mp_raw(&right, &member);
+        msy_bitmap_set(differ, i);
+    }
+    return same;
+}
+
+enum { OBJECT_EMPTY_MAP = 0x80, OBJECT_WRAP_BYTES = 2 };
+
+bool msy_object_open_stamps(meshsync_bytes *stamps)
+{
+    const uint8_t *at = stamps->data;
+    if (stamps->len > OBJECT_WRAP_BYTES && at[1] == OBJECT_EMPTY_MAP && at[0] == at[2]) {
+        *stamps = msy_bytes(at + OBJECT_WRAP_BYTES, stamps->len - OBJECT_WRAP_BYTES);
+        return true;
+    }
+    return stamps->len == 0;
+}
+
+meshsync_status msy_object_wrap_stamps(struct msy_buf *stamps)
+{
+    const size_t len = stamps->len;
+    const meshsync_status status = msy_buf_append(stamps, "\0", OBJECT_WRAP_BYTES);
+    if (status == MESHSYNC_OK) {
+        memmove(stamps->data + OBJECT_WRAP_BYTES, stamps->data, len); /* The flags stay first. */
+        stamps->data[1] = OBJECT_EMPTY_MAP;
+    }
+    return status;
 }
 
 uint32_t msy_object_find(const struct msy_object *object, const char *name)

@@ -25,6 +25,14 @@ bool msy_object_is(const meshsync_value *value);
  * none. The cells point into the value and the arena. Returns false without memory. */
 bool msy_object_decode(const meshsync_value *value, meshsync_bytes stamps, struct msy_arena *arena,
                        struct msy_object *object);
+/* Returns true if two valid values are objects with the same names. *count is then their number,
+ * and the bitmap `differ` marks the members with different values. */
+bool msy_object_compare(const meshsync_value *a, const meshsync_value *b, uint8_t *differ,
+                        uint32_t *count);
+/* Reduces the stamps of a payload to those for msy_stamps_parse(), unless a member was removed. */
+bool msy_object_open_stamps(meshsync_bytes *stamps);
+/* The reverse, for the result of msy_stamps_write(). */
+meshsync_status msy_object_wrap_stamps(struct msy_buf *stamps);
 /* Returns the position of a name, or MSY_NAME_ABSENT. */
 uint32_t msy_object_find(const struct msy_object *object, const char *name);
 /* Returns true if a cell from foreign stamps can be the value of a member. */

@@ -59,7 +59,8 @@ meshsync_status msy_object_write(const struct msy_row_write *write, const meshsy
 {
     struct msy_write_base base = {.exists = false};
     meshsync_value value = *given;
-    meshsync_status status = msy_row_write_find_base(write, &base, error);
+    const bool vacant = write->rows->view.txn == NULL; /* See msy_txn_rows_vacant(). */
+    meshsync_status status = vacant ? MESHSYNC_OK : msy_row_write_find_base(write, &base, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -74,7 +75,7 @@ meshsync_status msy_object_write(const struct msy_row_write *write, const meshsy
         return status == MESHSYNC_OK ? objects_add(write, &base, &value, error)
                                      : msy_row_edit_fail(write, status, error);
     }
-    status = msy_object_is(given) ? msy_row_edit_object(write, &base, &value) : MESHSYNC_E_TYPE;
+    status = msy_row_edit_object(write, &base, &value);
     const bool unmerged = status == MESHSYNC_E_TYPE || status == MESHSYNC_E_LIMIT;
     if (unmerged && write->complete) { /* It then replaces every member, as an insert does. */
         base.edits = false;

@@ -504,18 +504,22 @@ static meshsync_status put_object(struct msy_row_write *write, const meshsync_ta
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "row: object must be a canonical msgpack map, in place of cells");
     }
-    meshsync_status status = msy_txn_type(txn, msy_key_name(table->name), &type, error);
+    const meshsync_bytes name = msy_key_name(table->name);
+    meshsync_status status = msy_txn_type(txn, name, &type, error);
     if (status == MESHSYNC_OK && type != MESHSYNC_REGISTER) {
         return msy_fail(error, MESHSYNC_E_TYPE,
                         "only a register stores objects, and \"%s\" is a %s", table->name,
                         msy_schema_type_name(type));
     }
-    status =
-        status == MESHSYNC_OK ? msy_txn_rows_open(txn, &put_hooks, &write->rows, error) : status;
-    if (status == MESHSYNC_OK) { /* The merge reads no layout, so the catalog may be outdated. */
+    write->complete = row->mode == MESHSYNC_ROW_REPLACE;
+    /* An insert reads nothing else, so a run of new keys opens the store only once. */
+    write->rows = write->complete ? msy_txn_rows_vacant(txn, name, write->path) : NULL;
+    if (status == MESHSYNC_OK && write->rows == NULL &&
+        (status = msy_txn_rows_open(txn, &put_hooks, &write->rows, error)) == MESHSYNC_OK) {
         msy_store_release(write->rows->view.txn, 0);
+    }
+    if (status == MESHSYNC_OK) { /* The merge reads no layout, so the catalog may be outdated. */
         msy_arena_reset(&table->write_arena);
-        write->complete = row->mode == MESHSYNC_ROW_REPLACE;
         write->forces = !write->complete;
         write->keeps_expiry = write->forces && (txn->ttl_ms | txn->due_ms) == 0;
         status = msy_object_write(write, &value, error);

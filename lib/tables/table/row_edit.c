@@ -142,13 +142,18 @@ static meshsync_status edit_read_stamps(const struct msy_row_write *write,
 {
     struct msy_row_sibling stored = {.payload = base->payload};
     meshsync_status status = base->pending ? MESHSYNC_OK : edit_stored_op(write, &stored);
-    meshsync_value value;
+    meshsync_value value = base->entry.value;
     if (status != MESHSYNC_OK) {
         return status;
     }
-    (void)msy_value_decode_timed(stored.payload, &value);
-    status = msy_stamps_parse(msy_value_stamps(stored.payload, &value), columns,
-                              &write->table->write_arena, stamps);
+    if ((uintptr_t)value.bytes.data - (uintptr_t)stored.payload.data >= stored.payload.len) {
+        (void)msy_value_decode_timed(stored.payload, &value); /* The entry has another copy. */
+    }
+    meshsync_bytes bytes = msy_value_stamps(stored.payload, &value);
+    if (write->layout == NULL && !msy_object_open_stamps(&bytes)) {
+        return MESHSYNC_E_TYPE;
+    }
+    status = msy_stamps_parse(bytes, columns, &write->table->write_arena, stamps);
     if (status == MESHSYNC_OK && stamps->count > 1 && msy_view_may_exclude(&write->rows->view)) {
         status = msy_stamps_next_excluded(&write->rows->view, stamps, &(uint32_t){0});
         status = status == MESHSYNC_OK      ? MESHSYNC_E_TYPE
@@ -401,11 +406,54 @@ meshsync_status msy_row_edit_create_object(const struct msy_row_write *write,
     return status == MESHSYNC_OK ? edit_object_members(write, base, value) : status;
 }
 
+/* Stamps a write that has the names of the only sibling, and so is itself the result. Returns
+ * E_TYPE if the object needs the general merge. */
+static meshsync_status edit_object_in_place(const struct msy_row_write *write,
+                                            const struct msy_write_base *base,
+                                            const meshsync_value *given)
+{
+    struct msy_buf *out = &write->table->stamps;
+    uint8_t differ[MSY_OBJECT_MEMBERS_MAX / 8] = {0};
+    uint32_t count = 0;
+    struct msy_stamps stamps;
+    if ((!base->pending && write->rows->view.leaf.entries_count != 1) ||
+        !msy_object_compare(&base->entry.value, given, differ, &count)) {
+        return MESHSYNC_E_TYPE;
+    }
+    meshsync_status status = edit_read_stamps(write, base, count, &stamps);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (write->forces || msy_bitmap_has(differ, i)) {
+            edit_take_cell(&stamps, i);
+        }
+    }
+    if (edit_sets_expiry(write, base->due_ms)) {
+        edit_take_cell(&stamps, count);
+    }
+    status = msy_stamps_prune(&write->rows->view, &stamps);
+    status = status == MESHSYNC_OK ? msy_stamps_write(&stamps, out) : status;
+    status = status == MESHSYNC_OK ? msy_object_wrap_stamps(out) : status;
+    return status == MESHSYNC_OK &&
+                   MSY_VALUE_FRONT_BYTES + given->bytes.len + out->len > MESHSYNC_VALUE_BYTES_MAX
+               ? MESHSYNC_E_LIMIT
+               : status;
+}
+
 meshsync_status msy_row_edit_object(const struct msy_row_write *write, struct msy_write_base *base,
                                     meshsync_value *value)
 {
     meshsync_status status = edit_decide(write, base);
     const bool stamped = base->edits;
+    if (status == MESHSYNC_OK && stamped) {
+        status = edit_object_in_place(write, base, value);
+        if (status != MESHSYNC_E_TYPE) {
+            return status;
+        }
+        status = MESHSYNC_OK;
+    }
+    status = status == MESHSYNC_OK && !msy_object_is(value) ? MESHSYNC_E_TYPE : status;
     /* An update of the transaction's own insert is still an insert. */
     if (status == MESHSYNC_OK && (stamped || (base->pending && !write->complete))) {
         status = edit_merge(write, base, MSY_MERGED_OBJECTS);

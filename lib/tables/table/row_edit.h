@@ -36,8 +36,8 @@ meshsync_status msy_row_edit_stamp(const struct msy_row_write *write, struct msy
  * the other cells unset. Any other write is an insert. */
 meshsync_status msy_row_edit_create(const struct msy_row_write *write, struct msy_write_base *base,
                                     const struct msy_write_result *result, meshsync_error *error);
-/* Applies the members of *value, an object, to the stored one, and replaces *value with the result.
- * With base->edits, table->stamps gets its stamps. Sets no message. Returns E_TYPE if the stored
+/* Applies the members of *value, a valid map, to the stored one, and makes *value the result.
+ * With base->edits, table->stamps gets its stamps. Sets no message. Returns E_TYPE if either
  * value cannot be edited as an object, and E_LIMIT if the result is too large for stamps. */
 meshsync_status msy_row_edit_object(const struct msy_row_write *write, struct msy_write_base *base,
                                     meshsync_value *value);

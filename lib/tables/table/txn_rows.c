@@ -3,6 +3,7 @@
 #include "table/txn_rows.h"
 
 #include "base/dynamic_array.h"
+#include "store/commit_count.h"
 
 enum { ROWS_SLOTS_MIN = 16 };
 
@@ -43,6 +44,8 @@ meshsync_status msy_txn_rows_open(meshsync_txn *txn, const struct msy_txn_hooks 
     if (rows->view.txn != NULL) {
         return MESHSYNC_OK;
     }
+    rows->commits = msy_store_commits(node->store);
+    rows->vacant = false;
     meshsync_status status = msy_node_begin_read(node, &read, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -79,6 +82,41 @@ struct msy_pathlog *msy_txn_rows_past(meshsync_txn *txn)
     return &rows->past;
 }
 
+/* Copies the end of the gap, which points into the store. A part of it only shortens the gap. */
+static void rows_keep_gap(struct msy_txn_rows *rows)
+{
+    const struct msy_store_gap *gap = &rows->gap;
+    rows->vacant = gap->verified && gap->from_len > 0 && rows->commits != 0 &&
+                   gap->releases == msy_store_releases(rows->view.txn);
+    rows->gap_end_len = gap->to.len < sizeof rows->gap_end ? gap->to.len : sizeof rows->gap_end;
+    if (rows->vacant && rows->gap_end_len > 0) {
+        memcpy(rows->gap_end, gap->to.data, rows->gap_end_len);
+    }
+}
+
+struct msy_txn_rows *msy_txn_rows_vacant(meshsync_txn *txn, meshsync_bytes collection,
+                                         meshsync_bytes path)
+{
+    struct msy_txn_rows *rows = rows_of(txn);
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    struct msy_intent pending;
+    if (rows == NULL || !rows->vacant ||
+        rows->commits != msy_store_commits(txn->work.node->store) || !rows->view.schema_known ||
+        msy_schema_is_mixed(&rows->view.schema) ||
+        !msy_bytes_equal(collection, msy_key_name(rows->view.schema.name))) {
+        return NULL;
+    }
+    const meshsync_bytes key =
+        msy_key_state(bytes, rows->view.space, rows->view.schema.collection, path);
+    /* The next key must not be below this one either. */
+    const size_t len = key.len < rows->gap_end_len ? key.len : rows->gap_end_len;
+    return msy_bytes_compare(key, msy_bytes(rows->gap.from, rows->gap.from_len)) >= 0 &&
+                   (len == 0 || memcmp(key.data, rows->gap_end, len) < 0) &&
+                   msy_txn_rows_find(txn, collection, path, &pending) == MESHSYNC_E_NOT_FOUND
+               ? rows
+               : NULL;
+}
+
 void msy_txn_rows_pause(meshsync_txn *txn)
 {
     struct msy_txn_rows *rows = rows_of(txn);
@@ -87,6 +125,7 @@ void msy_txn_rows_pause(meshsync_txn *txn)
         rows->past.txn = NULL;
     }
     if (rows != NULL && rows->view.txn != NULL) {
+        rows_keep_gap(rows);
         msy_node_end_read(rows->view.txn);
         rows->view.txn = NULL;
     }

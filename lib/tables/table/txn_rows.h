@@ -12,6 +12,12 @@ struct msy_txn_rows {
     struct msy_view view;       /* view.txn is NULL between calls. */
     bool has_view;
     struct msy_store_gap gap;
+    /* What outlasts a pause: a copy of the gap's end, and msy_store_commits() before the view was
+     * opened. `vacant` is true if the store had no key from gap.from up to that end. */
+    uint8_t gap_end[MSY_STORE_GAP_KEY_BYTES];
+    size_t gap_end_len;
+    uint64_t commits;
+    bool vacant;
     struct msy_pathlog past; /* Reads through view.txn. past.txn is NULL until it is needed. */
     /* While keys are written in order, none of them needs the index. `greatest` has the offset and
      * length of the greatest path in the first `scanned_bytes`, without the layout records. */
@@ -31,6 +37,10 @@ meshsync_status msy_txn_rows_open(meshsync_txn *txn, const struct msy_txn_hooks 
 /* Ends the view's read transaction, so that an idle transaction does not hold back the store. */
 void msy_txn_rows_pause(meshsync_txn *txn);
 void msy_txn_rows_release(meshsync_txn *txn);
+/* Gets the state with its view paused, if that view has shown that a register has no value at a
+ * path, and nothing has written it since. Otherwise returns NULL. */
+struct msy_txn_rows *msy_txn_rows_vacant(meshsync_txn *txn, meshsync_bytes collection,
+                                         meshsync_bytes path);
 /* Gets a reader of the log, which is valid until the view is paused. */
 struct msy_pathlog *msy_txn_rows_past(meshsync_txn *txn);
 
