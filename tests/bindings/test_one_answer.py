@@ -320,6 +320,43 @@ def check_programs(checks: Checks, node: Node, answers: dict[str, Rows]) -> None
     checks.equal(node.run("conflicts", "lab").code, 0, "listing conflicts needs no function")
 
 
+def watched_lines(node: Node, name: str) -> Any:
+    return node.run("watch", "lab", "--collection", name, "--from", "start",
+                    "--timeout", "0").lines()
+
+
+def check_all_values_by_column(checks: Checks, place: Place) -> None:
+    """A reader of cells shows every value of one. A reader of rows fails."""
+    node, refusal = place.node("cells"), "has concurrent values"
+    with open_site(node.folder) as site:
+        write(site.space("lab", version=3).table("split", COLUMNS, by_column=True), "k", BASE)
+    node.run("collection", "lab", "split", "--view", "mv")
+    with open_site(node.folder) as site, open_site(place.path("cells-other")) as far:
+        space = site.space("lab")
+        space.tag("base")
+        other = far.join(space.invite())
+        send(place, space, other)
+        for writer, label in (space, "near"), (other, "far"):
+            writer.table("split").patch("k", {"label": label})
+        send(place, other, space)
+        space.tag("final")
+        for what, read in python_readers(place, space, "split"):
+            if what in ("scan", "tag", "find", "pandas", "Arrow", "Parquet"):
+                compare(checks, f"by column: Python {what}", read, refusal)
+        with space.table("split").watch(since="") as watch:
+            *_, last = iter(lambda: watch.next(0), None)
+        (difference,) = space.diff("base", table="split")
+        for values in last.value, difference.after:
+            checks.equal(sorted(values), ["far", "near"], "by column: Python lists the values")
+    for what, read in meshnode_readers(node, "split"):
+        if what not in ("get", "scan", "watch"):
+            compare(checks, f"by column: meshnode {what}", read, refusal)
+    checks.equal(len(watched_lines(node, "split")[-1].get("siblings", ())), 2, "by column: watch")
+    node.run("put", "lab", "split", "k", json.dumps(dict(zip(COLUMNS, BEST))))
+    compare(checks, "by column: resolved", dict(meshnode_readers(node, "split"))["SQL"],
+            {"k": BEST})
+
+
 def check_all_values(checks: Checks, place: Place) -> None:
     """With merge="all", a reader shows every sibling of a key, or fails on that key."""
     node, refusal = place.node("all"), "has concurrent values"
@@ -353,6 +390,9 @@ def check_all_values(checks: Checks, place: Place) -> None:
         checks.that(refusal in node.run("get", "lab", name, "two").err, f"{name}: get")
         (line,) = node.run("get", "lab", name, "two", "--json").lines()
         checks.equal(len(line["siblings"]), 2, f"{name}: get --json")
+        *earlier, last = watched_lines(node, name)
+        checks.equal(last.get("siblings"), line["siblings"], f"{name}: watch")
+        checks.that(not any("siblings" in one for one in earlier), f"{name}: earlier lines")
     checks.equal(node.run("sql", "lab", "SELECT label FROM every WHERE key = 'one'", "--format",
                           "jsonl").lines(), [{"label": "base"}], "all: a key without siblings")
     config = place.write("all.conf", (
@@ -408,6 +448,7 @@ def check_updates(checks: Checks, place: Place) -> None:
 def test(checks: Checks) -> None:
     with Place("one-answer") as place:
         check_all_values(checks, place)
+        check_all_values_by_column(checks, place)
         check_updates(checks, place)
         node = place.node("a")
         with open_site(node.folder) as site:

@@ -254,8 +254,8 @@ PyObject *core_change(PyObject *object, meshsync_bytes encoded, const meshsync_s
     PyObject *value = NULL;
     if (key != NULL && (plain || !is_put)) {
         value = core_value_to(&written->value);
-    } else if (key != NULL && path.parts_count == 1 &&
-               written->value.reserved == MESHSYNC_MERGE_MISSING) {
+    } else if (key != NULL && written->value.reserved == MESHSYNC_MERGE_MISSING &&
+               (path.parts_count == 1 || (table->by_column && table->has_columns))) {
         value = Py_NewRef(Py_Ellipsis); /* The caller reads the key with the merge function. */
     } else if (key != NULL && table->snapshot == NULL) {
         value = core_decode(table, NULL, &path, written);

@@ -341,7 +341,12 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
                       default: Any = None) -> Any:
         """Read a key with its table's merge function, for a diff or a watch."""
         merge = self._merge_of(name, self._collection(name))
-        return Table._make(self, name, snapshot, merge).get(key, default)
+        table = Table._make(self, name, snapshot, merge)
+        if not table._describe()[1]:
+            return table.get(key, default)
+        # The key names a cell. As in its row, no merge function applies.
+        values = [value for value, _, _ in table._entry(key, False)[1][1]]
+        return default if not values else values if merge is list else values[-1]
 
     def _merge_of(self, name: str, info: dict[str, Any] | None) -> Merge | None:
         if info is None or info["view"] not in (VIEWS["all"], _CUSTOM):

@@ -199,7 +199,9 @@ static meshsync_status get_entry(meshsync_table *table, struct msy_table_view at
     table->conflicts_read += status == MESHSYNC_OK && table->reader.hides;
     table->preferred_read += status == MESHSYNC_OK && table->reader.prefers;
     status = get_finish(table, status, entry, row, error);
-    if (status == MESHSYNC_OK && msy_merge_is_missing(at.view, entry)) {
+    /* A row that is stored by column has no siblings through which to show all values. */
+    const bool undecided = table->reader.conflicts && at.view->schema.view == MESHSYNC_VIEW_MV;
+    if (status == MESHSYNC_OK && (undecided || msy_merge_is_missing(at.view, entry))) {
         char text[MSY_KEY_DESCRIPTION_BYTES];
         return msy_merge_fail(at.view, msy_key_describe(row->key, text), error);
     }

@@ -607,7 +607,6 @@ static meshsync_status read_field_entry(struct msy_row_reader *reader, struct ms
     if (view->expiry_ms != 0 && (reader->due_ms == 0 || view->expiry_ms < reader->due_ms)) {
         reader->due_ms = view->expiry_ms;
     }
-    reader->conflicts = reader->conflicts || entry->siblings_count > 1;
     /* The result of a merge function lasts only until the next entry, and an uncommitted value
      * until the next write. */
     if (entry->value.bytes.len > 0 && (entry->siblings_count > 1 || view->over != NULL)) {
@@ -623,9 +622,11 @@ static meshsync_status read_field_entry(struct msy_row_reader *reader, struct ms
         return status;
     }
     const uint32_t at = msy_name_index_find(&reader->catalog->index, name);
-    return at == MSY_NAME_ABSENT || read_wants(reader, reader->catalog->slots[at].name)
-               ? read_note_siblings(reader, view, error)
-               : status;
+    if (at != MSY_NAME_ABSENT && !read_wants(reader, reader->catalog->slots[at].name)) {
+        return status;
+    }
+    reader->conflicts = true;
+    return read_note_siblings(reader, view, error);
 }
 
 static meshsync_status read_fields(struct msy_row_reader *reader, struct msy_view *view,

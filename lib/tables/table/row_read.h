@@ -29,7 +29,7 @@ struct msy_row_reader {
     uint64_t due_ms; /* The earliest expiry time of a field, or 0. */
     bool hides;      /* True if a value hides a different one only because it is later. */
     bool prefers;    /* True if the rules chose one of several values. */
-    bool conflicts;  /* True if a field has siblings. */
+    bool conflicts;  /* True if a wanted field has concurrent values. */
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len; /* The encoded key. */
     struct msy_scanner

@@ -121,6 +121,25 @@ static json_t *sibling_json(struct reading *reading, const struct siblings *sibl
     return item;
 }
 
+json_t *reading_siblings(struct reading *reading, const char *collection,
+                         const meshsync_entry *entry, meshsync_status *status)
+{
+    struct siblings siblings;
+    json_t *array = json_array();
+    *status = siblings_copy(reading, collection, entry, &siblings);
+    for (uint32_t i = 0; *status == MESHSYNC_OK && i < siblings.count; i++) {
+        if (json_array_append_new(array, sibling_json(reading, &siblings, i)) != 0) {
+            *status = MESHSYNC_E_NO_MEMORY;
+        }
+    }
+    free(siblings.items);
+    if (*status != MESHSYNC_OK) {
+        json_decref(array);
+        return NULL;
+    }
+    return array;
+}
+
 bool reading_set_entry(struct reading *reading, const char *collection, json_t *line,
                        const meshsync_entry *entry, meshsync_status *status)
 {
@@ -135,16 +154,9 @@ bool reading_set_entry(struct reading *reading, const char *collection, json_t *
                 (unpacked == NULL || json_put(line, "unpacked", unpacked)) &&
                 reading_set_expiry(reading, line) &&
                 json_put(line, "conflict", json_boolean(conflict && entry->kind == ENTRY_VALUE));
-    struct siblings siblings;
-    json_t *array = json_array();
-    *status = siblings_copy(reading, collection, entry, &siblings);
-    for (uint32_t i = 0; *status == MESHSYNC_OK && good && i < siblings.count; i++) {
-        good = json_array_append_new(array, sibling_json(reading, &siblings, i)) == 0;
-    }
-    free(siblings.items);
-    good = json_put(line, "siblings", array) && good;
+    good = json_put(line, "siblings", reading_siblings(reading, collection, entry, status)) && good;
     good = json_put(line, "context", context) && good;
-    *status = good ? *status : MESHSYNC_E_NO_MEMORY;
+    *status = good || *status != MESHSYNC_OK ? *status : MESHSYNC_E_NO_MEMORY;
     return *status == MESHSYNC_OK;
 }
 

@@ -39,6 +39,10 @@ int reading_key(struct reading *reading, const char *collection, const char *tex
 uint64_t reading_expiry(struct reading *reading);
 /* Adds "due_ms" to line if the last value read expires. Returns false if out of memory. */
 bool reading_set_expiry(struct reading *reading, json_t *line);
+/* Returns the siblings of the last entry read as an array. On failure, returns NULL and sets
+ * *status. */
+json_t *reading_siblings(struct reading *reading, const char *collection,
+                         const meshsync_entry *entry, meshsync_status *status);
 /* Adds "value", "conflict", "siblings" and "context" to line. On failure, returns false and sets
  * *status. */
 bool reading_set_entry(struct reading *reading, const char *collection, json_t *line,

@@ -5,12 +5,18 @@
 
 #include "commands.h"
 #include "commands/op_format.h"
+#include "commands/read_snapshot.h"
 #include "commit.h"
 #include "http/server.h"
 #include "lookup.h"
 #include "values/values.h"
 
 enum { WATCH_NAMES_MAX = 16 };
+
+struct watch_kind {
+    int32_t type; /* 0 if the collection does not exist yet. */
+    int32_t view;
+};
 
 struct watch_run {
     struct cli_context *ctx;
@@ -20,40 +26,76 @@ struct watch_run {
     struct tables tables;
     struct {
         char name[MESHSYNC_NAME_BYTES_MAX + 1];
-        int32_t type;
+        struct watch_kind kind;
     } known[WATCH_NAMES_MAX]; /* Cache of collection types. */
     uint32_t known_count;
     meshsync_cursor last; /* The position before the next event. */
 };
 
-/* Returns the type of a collection, or 0 if the collection does not exist yet. */
-static int32_t watch_type(struct watch_run *run, const char *name)
+static struct watch_kind watch_kind(struct watch_run *run, const char *name)
 {
     for (uint32_t i = 0; i < run->known_count; i++) {
         if (strcmp(run->known[i].name, name) == 0) {
-            return run->known[i].type;
+            return run->known[i].kind;
         }
     }
     meshsync_error error;
     meshsync_collection_info info = {.size = sizeof info};
     if (meshsync_collection_find(run->space, name, &info, &error) != MESHSYNC_OK) {
-        return 0;
+        return (struct watch_kind){0, 0};
     }
+    const struct watch_kind kind = {info.type, info.view};
     if (run->known_count < WATCH_NAMES_MAX) {
         memcpy(run->known[run->known_count].name, info.name, sizeof info.name);
-        run->known[run->known_count].type = info.type;
+        run->known[run->known_count].kind = kind;
         run->known_count++;
     }
-    return info.type;
+    return kind;
 }
 
-static json_t *watch_json(struct watch_run *run, const meshsync_event *event)
+/* The view mv chooses no value. If several of those that the key has now were written up to the
+ * event, *siblings gets them all as 'get --json' does. The caller owns it. */
+static meshsync_status watch_siblings(struct watch_run *run, const meshsync_event *event,
+                                      json_t **siblings, meshsync_error *error)
+{
+    uint8_t room[MESHSYNC_PATH_PARTS_MAX][MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes parts[MESHSYNC_PATH_PARTS_MAX];
+    meshsync_path path = {parts, 0};
+    for (uint32_t i = 0; i < MESHSYNC_PATH_PARTS_MAX &&
+                         meshsync_entry_part(event->key, i, room[i], &parts[i].len) == MESHSYNC_OK;
+         i++) {
+        parts[path.parts_count++].data = room[i];
+    }
+    struct reading reading = {.ctx = run->ctx, .space = run->space, .tables.space = run->space};
+    meshsync_entry entry = {.siblings_count = 0};
+    meshsync_status status = meshsync_snapshot_open(run->space, &reading.snapshot, &reading.error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_get(reading.snapshot, event->collection, &path, &entry, &reading.error);
+    }
+    uint32_t known = 0;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < entry.siblings_count; i++) {
+        meshsync_sibling sibling;
+        status = meshsync_sibling_at(reading.snapshot, i, &sibling, &reading.error);
+        known += status == MESHSYNC_OK && sibling.lsn <= event->lsn;
+    }
+    if (status == MESHSYNC_OK && known > 1 && entry.kind == ENTRY_VALUE) {
+        entry.key = event->key;
+        *siblings = reading_siblings(&reading, event->collection, &entry, &status);
+    }
+    *error = reading.error;
+    reading_close(&reading);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static json_t *watch_json(struct watch_run *run, const meshsync_event *event, json_t *siblings)
 {
     struct shown_op op = op_of_event(event, &run->tables);
-    op.type = watch_type(run, op.collection);
+    op.type = watch_kind(run, op.collection).type;
     json_t *line = json_object();
     bool good = json_put(line, "space", json_string(run->space_name)) &&
                 json_put(line, "collection", json_string(op.collection)) && op_set(line, &op) &&
+                (siblings == NULL || (json_put(line, "conflict", json_true()) &&
+                                      json_object_set(line, "siblings", siblings) == 0)) &&
                 json_put(line, "actor", json_of_hex(event->actor, sizeof event->actor)) &&
                 json_put(line, "hlc", json_of_hlc(event->hlc)) &&
                 json_put(line, "version", json_of_token(&event->version)) &&
@@ -95,7 +137,7 @@ static bool watch_is_pending(const meshsync_cursor *cursor)
            memcmp(cursor->bytes + cursor->len - sizeof zeros, zeros, sizeof zeros) == 0;
 }
 
-static bool watch_print(struct watch_run *run, const meshsync_event *event)
+static bool watch_print(struct watch_run *run, const meshsync_event *event, json_t *siblings)
 {
     const meshsync_cursor *cursor = &event->cursor;
     const bool good = !watch_is_pending(cursor) || watch_is_pending(&run->last) ||
@@ -104,7 +146,7 @@ static bool watch_print(struct watch_run *run, const meshsync_event *event)
     run->last = *cursor;
     return good && json_line(run->ctx, event->type == MESHSYNC_EVENT_OVERFLOW
                                            ? watch_json_reread(run, cursor)
-                                           : watch_json(run, event));
+                                           : watch_json(run, event, siblings));
 }
 
 static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms)
@@ -119,6 +161,7 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
         if (status == MESHSYNC_E_TIMEOUT) {
             io_flush(&ctx->io);         /* No event is ready, so flush before waiting. */
             tables_close(&run->tables); /* Their columns may change meanwhile. */
+            run->known_count = 0;       /* So may the views. */
             uint64_t spent_ms = monotonic_ms() - begin_ms;
             if (!io_alive(&ctx->io)) {
                 return CLI_EXIT_DONE; /* The client has disconnected. */
@@ -126,7 +169,7 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
             if (spent_ms >= timeout_ms) {
                 const char *name = cli_text(&ctx->args, CLI_OPT_COLLECTION);
                 return cli_fail(ctx, MESHSYNC_E_TIMEOUT, "timed out waiting for more operations%s",
-                                name != NULL && watch_type(run, name) == 0
+                                name != NULL && watch_kind(run, name).type == 0
                                     ? ": the collection does not exist"
                                     : "");
             }
@@ -137,10 +180,17 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
         if (status == MESHSYNC_E_TIMEOUT || (status == MESHSYNC_OK && !watch_is_shown(&event))) {
             continue;
         }
+        json_t *siblings = NULL;
+        if (status == MESHSYNC_OK && event.type == MESHSYNC_EVENT_PUT &&
+            watch_kind(run, event.collection).view == MESHSYNC_VIEW_MV) {
+            status = watch_siblings(run, &event, &siblings, &error);
+        }
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
-        if (!watch_print(run, &event)) {
+        const bool printed = watch_print(run, &event, siblings);
+        json_decref(siblings);
+        if (!printed) {
             return no_memory(ctx);
         }
         lines++;
@@ -200,7 +250,7 @@ int cmd_watch(struct cli_context *ctx, int argc, char **argv)
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
-    if (options.collection != NULL && watch_type(&run, options.collection) == 0) {
+    if (options.collection != NULL && watch_kind(&run, options.collection).type == 0) {
         cli_warn(ctx, "there is no collection '%s' in this space yet: waiting for it",
                  options.collection);
     }
