@@ -70,7 +70,7 @@ static bool mp_negative(struct msy_cursor *cursor, size_t width, int64_t most, u
     if (!mp_number(cursor, width, 0, &number)) {
         return false;
     }
-    if (width < 8 && (number >> (width * 8 - 1)) != 0) {
+    if (width > 0 && width < 8 && (number >> (width * 8 - 1)) != 0) {
         number |= ~UINT64_C(0) << (width * 8);
     }
     memcpy(&value, &number, sizeof value);
