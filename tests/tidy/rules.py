@@ -114,7 +114,8 @@ MAY_INCLUDE = {
                  "net/net.h", "folder/names.h", "folder/secrets.h",
                  "content_store/content_store.h", "files", "state/erasure_list.h"),
     # Tables are built on the public API. Only their catalog reads the state directly.
-    "table": (*STATE, "leaf", "state", "undo/rows.h", "system", "node", "api"),
+    "table": (*STATE, "leaf", "state", "store/commit_count.h", "undo/rows.h", "system", "node",
+              "api"),
     "reader": (*UTILITIES, "table/arrow_builder.h", "table/arrow_input.h", "table/cell_convert.h",
                "table/load_lines.h", "table/number.h"),
     "ml": UTILITIES,

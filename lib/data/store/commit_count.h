@@ -5,7 +5,7 @@
 
 #include "store/store.h"
 
-/* Returns a number that changes before each commit returns, or 0 if another process writes. */
+/* Returns a number that changes once a commit is visible, or 0 if another process writes. */
 uint64_t msy_store_commits(struct msy_store *store);
 
 #endif

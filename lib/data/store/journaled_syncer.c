@@ -115,5 +115,6 @@ void msy_journaled_publish(struct journaled_store *store, uint64_t version)
                             store->journal.count);
     store->shown.behind = !msy_journaled_show_records(store);
     msy_memtable_publish(store->memtable, version);
+    (void)atomic_fetch_add(&store->head.commits, 1); /* A deferred commit has long returned. */
     store->deferred.suspended = false;
 }

@@ -7,7 +7,6 @@
 
 #include "base/buf.h"
 #include "base/interrupt.h"
-#include "store/commit_count.h"
 #include "store/store_ops.h"
 
 enum { STORE_CHECKSUM_BYTES = 4 };
@@ -137,11 +136,6 @@ meshsync_status msy_store_commit(struct msy_store_txn *txn)
     }
     (void)atomic_fetch_add(&store->commits, 1);
     return status;
-}
-
-uint64_t msy_store_commits(struct msy_store *store)
-{
-    return store->read_only ? 0 : atomic_load(&store->commits) + 1;
 }
 
 void msy_store_abort(struct msy_store_txn *txn)
