@@ -102,6 +102,8 @@ typedef struct meshsync_erase_report {
  * @retval MESHSYNC_E_TYPE         The collection is a counter or a set, or a path into a register
  *                                 has more than one part.
  * @retval MESHSYNC_E_REFUSED      This device is not allowed to erase.
+ * @retval MESHSYNC_E_FORGOTTEN    A path is a word of a text, and compaction has discarded its
+ *                                 history. Nothing was erased.
  * @retval MESHSYNC_E_UNSUPPORTED  The space is strict and not compactable.
  * @retval MESHSYNC_E_STORE_FULL   The store is full, and only some of the keys may have been
  *                                 erased. Free some space and repeat the call.

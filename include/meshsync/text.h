@@ -138,7 +138,7 @@ meshsync_txn_text_write(meshsync_txn *txn, const char *collection, meshsync_byte
  * @param[out] text  Receives the text. Free it with meshsync_text_free().
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_FORGOTTEN  A conflict needs words that the history lacks.
+ * @retval MESHSYNC_E_FORGOTTEN  A conflict needs words that neither its edits nor the history have.
  *                               meshsync_text_next_conflict() gives "[...]" for each.
  * @threads One at a time per snapshot. Reads the store.
  * @since 0.3

@@ -222,7 +222,9 @@ static meshsync_status deliver_refuse(const struct delivery *own, meshsync_error
         msy_wait_refusal(own->space->node, own->space->number, &refusal) == MESHSYNC_OK &&
         refusal.reason == MESHSYNC_REFUSAL_REMOVED;
     const char *remedy =
-        own->info.left != 0 ? "join the space again and sync"
+        own->info.left != 0 && !own->others.exist
+            ? "the space has no other member; back the node up"
+        : own->info.left != 0 ? "join the space again and sync"
         : is_removed ? "this device was removed and cannot sync; ask an administrator for access"
         : own->cause.status != MESHSYNC_OK ? own->cause.message
         : !own->others.exist && own->info.joined != 0
