@@ -108,16 +108,23 @@ def leaves_a_folder_offline(scene, checks):
     hub = scene.founder()
     assert hub.start()
     jobs = {name: job_of(scene, hub, name) for name in ("synced", "waited", "unsent")}
-    for name, job in jobs.items():
+
+    def add_folder(name):
         folder = Path(scene.place.path(f"{name}.folder"))
         folder.mkdir()
         (folder / "file").write_bytes(os.urandom(300_000))
-        do(job, "folder", "add", "s", str(folder), "--collection", name)
-        do(job, "folder", "sync", "s")
+        do(jobs[name], "folder", "add", "s", str(folder), "--collection", name)
+        do(jobs[name], "folder", "sync", "s")
+
+    do(jobs["waited"], "sync", seconds=SECONDS)
+    add_folder("waited")
     assert jobs["waited"].start()
     do(jobs["waited"], "folder", "sync", "s", "--peers", 1, seconds=SECONDS)
     jobs["waited"].stop()
+    add_folder("synced")
     do(jobs["synced"], "sync", seconds=SECONDS)
+    do(jobs["unsent"], "sync", seconds=SECONDS)
+    add_folder("unsent")
     hub.stop()
     bundle = scene.place.path("unsent.bundle")
     do(jobs["unsent"], "bundle", "create", "s", bundle, "--no-content")
