@@ -110,12 +110,16 @@ def finish_erasures(world: World) -> None:
 
 
 def dismiss_concurrent_edits(world: World, device: Device, commands: list[str]) -> None:
-    """A file or row that was edited during its erasure is listed. Any other copy stays so."""
+    """A file or row that was edited during its erasure is listed, and so is a revoked device's
+    write to an erased key. Any other copy stays so."""
     places = {f"{name} {fact.key}" for name in ("files", "tables", "cells")
               for facts in [world.model.about(name)]
               for old in facts for erasure in old.erased_by for fact in facts
               if fact.value and fact.key == erasure.key
               and fact not in erasure.replaces and erasure not in fact.replaces}
+    erased = {(fact.topic, fact.key) for fact in world.model.facts if fact.erased_by}
+    places |= {f"{fact.topic} {fact.key}" for fact in world.model.excluded
+               if fact.value and (fact.topic, fact.key) in erased}
     if all(command.partition(" erase lab ")[2] in places for command in commands):
         device.cli("erase lab --dismiss", check=False)
 

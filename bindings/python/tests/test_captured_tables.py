@@ -31,7 +31,7 @@ def captured():
         place.write("orders.conninfo", server.conninfo(user="mesh"))
         node = place.node("node", "shop").configure(ini + "float_columns = orders.weight\n").start()
         assert harness.wait(lambda: node.values("orders", "shop"))
-        server.sql("update orders set placed = 'infinity' where id = 2;"
+        server.sql("update orders set placed = '9999-12-31' where id = 2;"
                    "update orders set placed = null, total = null where id = 3;"
                    + ROWS.format(51, 100))
         assert harness.wait(lambda: "100" in node.values("orders", "shop"))
