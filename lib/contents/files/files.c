@@ -416,8 +416,12 @@ static meshsync_status files_commit(meshsync_space *space, struct msy_tag_risks 
                    ? msy_folder_hooks.commit(space, risks, error)
                    : MESHSYNC_OK;
     }
-    if (msy_node_may_block(node, true, NULL) != MESHSYNC_OK ||
-        msy_progress_enter(&node->progress) != MESHSYNC_OK) {
+    if (msy_node_may_block(node, true, NULL) != MESHSYNC_OK) {
+        return risks != NULL && risks->is_for_archive && msy_files_space_exists(space)
+                   ? msy_folder_hooks.commit(space, risks, error)
+                   : MESHSYNC_OK;
+    }
+    if (msy_progress_enter(&node->progress) != MESHSYNC_OK) {
         return MESHSYNC_OK;
     }
     meshsync_error inner;

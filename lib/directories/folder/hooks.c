@@ -172,7 +172,9 @@ static meshsync_status hooks_add_unscanned(meshsync_space *space, meshsync_bytes
     msy_folder_decode_settings(folder, settings);
     if (!folder->receive_only) {
         msy_tag_risks_add(risks, folder->collection, "",
-                          "a read-only node cannot scan it: open the node for writing");
+                          space->node->read_only
+                              ? "a read-only node cannot scan it: open the node for writing"
+                              : "this thread cannot wait for its scan: use another thread");
     }
     msy_folder_free(folder);
     return MESHSYNC_OK;
@@ -211,7 +213,7 @@ static meshsync_status hooks_list_unscanned(meshsync_space *space, struct msy_ta
 static meshsync_status hooks_commit(meshsync_space *space, struct msy_tag_risks *risks,
                                     meshsync_error *error)
 {
-    if (space->node->read_only) {
+    if (space->node->read_only || msy_node_may_block(space->node, true, NULL) != MESHSYNC_OK) {
         return hooks_list_unscanned(space, risks, error);
     }
     struct hooks_commit commit = {space, risks};

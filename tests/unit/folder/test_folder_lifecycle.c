@@ -501,6 +501,36 @@ static void test_a_restored_node_knows_its_folders(void **state)
     API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_folder_sync(hosts[B].space, "f", 0, &error));
 }
 
+static _Atomic int backup_reason;
+
+static void back_up_once(void *path, meshsync_node *node, const meshsync_event *event)
+{
+    meshsync_error own = {.status = MESHSYNC_OK};
+    if (event->type == MESHSYNC_EVENT_PUT && backup_reason == 0) {
+        backup_reason = meshsync_node_backup(node, path, &own) == MESHSYNC_OK
+                            ? -1
+                            : (int)meshsync_error_reason(&own);
+    }
+}
+
+/* The network thread cannot wait for a scan, so it cannot tell what the directory has. */
+static void test_a_backup_on_the_network_thread_is_incomplete(void **state)
+{
+    static char backup[API_PATH_BYTES_MAX];
+    meshsync_watch *watch = NULL;
+    (void)state;
+    hosts_begin(2);
+    api_join(backup, hosts_root, "backup");
+    API_OK(meshsync_watch_start(hosts[A].space, NULL, back_up_once, backup, &watch, &error));
+    user_write(A, "x", "1");
+    host_sync(A);
+    for (int waited_ms = 0; backup_reason == 0 && waited_ms < API_WAIT_MS; waited_ms += 10) {
+        (void)poll(NULL, 0, 10);
+    }
+    meshsync_watch_stop(watch);
+    assert_int_equal(backup_reason, MESHSYNC_REASON_FOLDER_INCOMPLETE);
+}
+
 static _Atomic int installs, unsynced_installs, unsynced_renames;
 static _Atomic bool has_synced_data;
 
@@ -599,6 +629,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_files_beyond_the_budget, hosts_end),
         cmocka_unit_test_teardown(test_a_camera_frees_its_files, hosts_end),
         cmocka_unit_test_teardown(test_a_restored_node_knows_its_folders, hosts_end),
+        cmocka_unit_test_teardown(test_a_backup_on_the_network_thread_is_incomplete, hosts_end),
         cmocka_unit_test_teardown(test_the_order_of_syncs, hosts_end),
         cmocka_unit_test_teardown(test_a_failed_flush_installs_nothing, hosts_end),
     };
