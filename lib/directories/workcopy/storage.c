@@ -365,6 +365,24 @@ static meshsync_status storage_confirm(struct msy_wc_call *call, const char *id,
     return status;
 }
 
+/* Each small push adds a pack, which would cost every later job a request. The version is complete
+ * without this step, so its failure does not fail the push. */
+static meshsync_status storage_merge(struct msy_wc_call *call)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    meshsync_status status = meshsync_storage_get(call->space, &info, call->error);
+    if (status == MESHSYNC_OK && info.erasure_pending == 0) {
+        status = msy_packs_merge(call->storage.packs);
+    }
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_CANCELLED) {
+        msy_wc_note(call, "a later push will merge the storage's small objects: %s",
+                    call->error->message);
+        msy_error_clear(call->error);
+        return MESHSYNC_OK;
+    }
+    return status;
+}
+
 static void storage_note_guests(struct msy_wc_call *call)
 {
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
@@ -399,6 +417,9 @@ meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
         status = storage_confirm(call, delivery->version->ref.name, files);
     }
     msy_wc_listing_fini(&recorded);
+    if (status == MESHSYNC_OK && msy_packs_uploaded_bytes(storage->packs) > 0) {
+        status = storage_merge(call);
+    }
     if (status == MESHSYNC_OK) {
         storage_note_guests(call);
     }

@@ -51,6 +51,12 @@ struct msy_log_note {
 };
 meshsync_status msy_log_note_write(const struct msy_log_note *note, struct msy_buf *out);
 meshsync_status msy_log_note_read(meshsync_bytes bytes, struct msy_log_note *note);
+/* True if a merge may replace the envelope. Others may rely on a full envelope to replace earlier
+ * ones, and on the data of a tag that an envelope supplies. */
+static inline bool msy_log_note_is_plain(const struct msy_log_note *note)
+{
+    return note->changes.base.count > 0 && note->changes.tags.len == 0;
+}
 
 /* ---- What a node remembers ---- */
 
@@ -69,8 +75,9 @@ struct msy_known_grant {
 enum msy_envelope_flag {
     MSY_KNOWN_APPLIED = 1,  /* This node has all its changes. */
     MSY_KNOWN_SETTLED = 2,  /* It need not be read again. */
-    MSY_KNOWN_REPLACED = 4, /* A durable full envelope has replaced it. */
-    MSY_KNOWN_DAMAGED = 8
+    MSY_KNOWN_REPLACED = 4, /* A durable envelope has replaced it. */
+    MSY_KNOWN_DAMAGED = 8,
+    MSY_KNOWN_PLAIN = 16 /* See msy_log_note_is_plain(). */
 };
 
 struct msy_known_envelope {

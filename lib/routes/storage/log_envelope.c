@@ -228,9 +228,9 @@ static meshsync_status take_rest(struct msy_log_reader *reader, struct msy_log_r
     return status;
 }
 
-meshsync_status msy_log_reader_take(struct msy_log_reader *reader,
-                                    const struct msy_known_envelope *known,
-                                    struct msy_log_reading *reading)
+static meshsync_status take_run(struct msy_log_reader *reader,
+                                const struct msy_known_envelope *known,
+                                struct msy_log_reading *reading, bool applies)
 {
     const bool has_keys = reader->storage->state->ledger.keys.len > 0;
     reader->known = known;
@@ -239,10 +239,26 @@ meshsync_status msy_log_reader_take(struct msy_log_reader *reader,
     msy_buf_reset(&reader->window);
     msy_buf_reset(&reading->note);
     meshsync_status status = has_keys ? take_open(reader, reading) : MESHSYNC_OK;
-    status = status == MESHSYNC_OK && reading->note.len > 0 ? take_rest(reader, reading) : status;
+    if (status == MESHSYNC_OK && applies && reading->note.len > 0) {
+        status = take_rest(reader, reading);
+    }
     if (reader->fault != MSY_TAKE_UNREAD) {
         reading->result = reader->fault;
         return MESHSYNC_OK;
     }
     return status;
+}
+
+meshsync_status msy_log_reader_take(struct msy_log_reader *reader,
+                                    const struct msy_known_envelope *known,
+                                    struct msy_log_reading *reading)
+{
+    return take_run(reader, known, reading, true);
+}
+
+meshsync_status msy_log_reader_peek(struct msy_log_reader *reader,
+                                    const struct msy_known_envelope *known,
+                                    struct msy_log_reading *reading)
+{
+    return take_run(reader, known, reading, false);
 }

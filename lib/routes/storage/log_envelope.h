@@ -21,7 +21,7 @@ enum msy_log_result {
 
 struct msy_log_reading {
     enum msy_log_result result;
-    bool has_redactions;
+    bool has_redactions, is_plain;
     uint8_t sender[32];  /* Verified only if there is a note. */
     struct msy_buf note; /* An encoded struct msy_log_note, or empty. */
 };
@@ -44,6 +44,10 @@ void msy_log_reader_init(struct msy_log_reader *reader, struct msy_storage *stor
                          meshsync_error *error);
 void msy_log_reader_fini(struct msy_log_reader *reader);
 meshsync_status msy_log_reader_take(struct msy_log_reader *reader,
+                                    const struct msy_known_envelope *known,
+                                    struct msy_log_reading *reading);
+/* Only gets the sender and the note. The note stays empty if the envelope is unusable. */
+meshsync_status msy_log_reader_peek(struct msy_log_reader *reader,
                                     const struct msy_known_envelope *known,
                                     struct msy_log_reading *reading);
 

@@ -225,6 +225,7 @@ static meshsync_status scan_count(struct log_scan *scan)
             }
             status = msy_log_note_read(msy_buf_bytes(&reading->note), note);
             msy_put_be64(scan->known[i].erasures, note->changes.erasures);
+            reading->is_plain = msy_log_note_is_plain(note);
             if (status == MESHSYNC_OK && scan_counts(scan->storage, reading)) {
                 status = msy_storage_log_count(scan->storage, reading->sender, note, &follows);
             }
@@ -232,6 +233,34 @@ static meshsync_status scan_count(struct log_scan *scan)
             has_news = has_news || follows;
         }
     }
+    return status;
+}
+
+meshsync_status msy_storage_log_base(struct msy_storage *storage, size_t count,
+                                     struct msy_vector *base, meshsync_error *error)
+{
+    const struct msy_storage_state *state = storage->state;
+    const struct msy_known_envelope *known = (const void *)state->ledger.envelopes.data;
+    struct msy_log_reader reader;
+    struct msy_log_reading reading = {.has_redactions = false};
+    meshsync_status status = MESHSYNC_OK;
+    msy_log_reader_init(&reader, storage, error);
+    msy_buf_init(&reading.note, storage->alloc, MSY_PARCEL_NOTE_BYTES_MAX);
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        bool follows = false;
+        if ((known[i].flags & MSY_KNOWN_APPLIED) == 0 || known[i].name.is_head == 0) {
+            continue;
+        }
+        status = msy_log_reader_peek(&reader, &known[i], &reading);
+        /* An envelope with erasures may have redactions that new nodes refuse from its sender. */
+        reading.has_redactions = reader.note.changes.erasures > 0;
+        reading.result = MSY_TAKE_APPLIED;
+        if (status == MESHSYNC_OK && reading.note.len > 0 && scan_counts(storage, &reading)) {
+            status = msy_ledger_extend(base, state->view.log, &reader.note.changes, &follows);
+        }
+    }
+    msy_buf_fini(&reading.note);
+    msy_log_reader_fini(&reader);
     return status;
 }
 
@@ -282,7 +311,7 @@ static void scan_judge(const struct log_scan *scan, size_t index)
     if (reading->result == MSY_TAKE_APPLIED || reading->result == MSY_TAKE_ABANDONED ||
         (reading->result == MSY_TAKE_UNFINISHED && sender != NULL && sender->is_excluded &&
          msy_get_be64(scan->known[index].erasures) < scan->storage->erasures)) {
-        *flags = MSY_KNOWN_APPLIED | MSY_KNOWN_SETTLED;
+        *flags = MSY_KNOWN_APPLIED | MSY_KNOWN_SETTLED | (reading->is_plain ? MSY_KNOWN_PLAIN : 0);
     } else if (reading->result == MSY_TAKE_UNREAD || scan->known[index].name.is_head == 0) {
         return;
     } else if ((*flags & MSY_KNOWN_APPLIED) != 0) {

@@ -10,6 +10,10 @@ meshsync_status msy_storage_log_read(struct msy_storage *storage, meshsync_error
 /* Records what a member's applied envelope adds to the log. The view must be open. */
 meshsync_status msy_storage_log_count(struct msy_storage *storage, const uint8_t sender[32],
                                       struct msy_log_note *note, bool *follows);
+/* Sets `base` to what a new node gets from the ledger's first `count` envelopes, whose notes it
+ * downloads again. The view must be open. */
+meshsync_status msy_storage_log_base(struct msy_storage *storage, size_t count,
+                                     struct msy_vector *base, meshsync_error *error);
 /* Makes the next read examine every envelope again. */
 void msy_storage_log_rewind(struct msy_storage_ledger *ledger);
 /* Returns the number of erasures that a device has acknowledged. */

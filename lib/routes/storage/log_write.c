@@ -1,7 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Uploads envelopes, and compacts the log. An envelope is deleted only after a full one is durable
- * whose writer had applied it. Of two full envelopes that are written at once, neither writer has
- * applied the other's, so both remain. */
+/*
+ * Uploads envelopes, and merges or compacts the log. An envelope is deleted only after a
+ * replacement is durable whose writer had applied it. Of two replacements that are written at once,
+ * neither writer has applied the other's, so both remain.
+ *
+ * A compaction replaces all envelopes with a full one. A merge replaces those from one generation
+ * on. Its envelope gets that generation, and builds only on lower ones. Whatever a log holds below
+ * any generation thus stays below it, or in a full envelope, which no merge replaces. So
+ * simultaneous merges cannot come to build on each other.
+ */
 #include "storage/log_write.h"
 
 #include "archive/bundle_compress.h"
@@ -9,14 +16,16 @@
 #include "storage/key_rules.h"
 #include "storage/key_supply.h"
 #include "storage/log_read.h"
+#include "storage/merge_rule.h"
 
-enum {
-    POST_ENVELOPES_MAX = 500, /* Keeps the log within one page of a listing. */
-    POST_ENVELOPES_MIN = 8    /* Fewer cost a new node too little to be worth replacing. */
+struct log_plan {
+    bool replaces;
+    size_t first; /* The first envelope of the ledger to replace. 0 makes the new one full. */
 };
 
 struct log_post {
     struct msy_storage *storage;
+    struct log_plan plan;
     struct msy_known_envelope known;
     struct msy_log_note note;
     uint8_t proof[MSY_NOTE_PROOF_BYTES];
@@ -71,20 +80,30 @@ static meshsync_status post_bytes(void *user, meshsync_bytes bytes)
     return status;
 }
 
+static uint32_t post_generation(const struct msy_known_envelope *known)
+{
+    return msy_get_be32(known->name.id);
+}
+
 static void post_name(struct log_post *post)
 {
     const struct msy_buf *list = &post->storage->state->ledger.envelopes;
     const struct msy_known_envelope *known = (const void *)list->data;
     const struct msy_entropy entropy = post->storage->space->node->entropy;
-    const uint32_t last =
-        list->len > 0 ? msy_get_be32(known[list->len / sizeof *known - 1].name.id) : 0;
+    uint32_t generation = 1;
+    for (size_t i = 0; i < list->len / sizeof *known; i++) {
+        const uint32_t other = post_generation(&known[i]);
+        generation = other < generation ? generation : other < UINT32_MAX ? other + 1 : other;
+    }
     entropy.fill(entropy.user, post->known.name.id, sizeof post->known.name.id);
-    msy_put_be32(post->known.name.id, last < UINT32_MAX ? last + 1 : last);
+    msy_put_be32(post->known.name.id,
+                 post->plan.first > 0 ? post_generation(&known[post->plan.first]) : generation);
     msy_put_be64(post->known.erasures, post->storage->erasures);
-    post->known.flags = MSY_KNOWN_APPLIED | MSY_KNOWN_SETTLED;
+    post->known.flags = MSY_KNOWN_APPLIED | MSY_KNOWN_SETTLED |
+                        (msy_log_note_is_plain(&post->note) ? MSY_KNOWN_PLAIN : 0);
 }
 
-static meshsync_status post_describe(struct log_post *post, bool is_full)
+static meshsync_status post_describe(struct log_post *post)
 {
     const struct msy_storage_state *state = post->storage->state;
     const struct msy_storage_ledger *ledger = &state->ledger;
@@ -93,7 +112,8 @@ static meshsync_status post_describe(struct log_post *post, bool is_full)
     const struct msy_party *party = msy_audience_find(&state->audience, self);
     struct msy_note *changes = &post->note.changes;
     size_t start = msy_buf_begin(&post->acks);
-    (void)msy_buf_append(&post->acks, ledger->acks.data, is_full ? ledger->acks.len : 0);
+    (void)msy_buf_append(&post->acks, ledger->acks.data,
+                         post->plan.replaces ? ledger->acks.len : 0);
     if (party != NULL && party->may_write &&
         msy_get_be64(ledger->at.erased) > msy_storage_log_acked(ledger, self)) {
         (void)msy_buf_append(&post->acks, self, 32);
@@ -121,8 +141,11 @@ static meshsync_status post_describe(struct log_post *post, bool is_full)
     changes->tags = msy_buf_bytes(&post->tags);
     changes->erasures = view->erasures;
     changes->seals = view->seals;
-    status = status == MESHSYNC_OK && !is_full ? msy_vector_copy(&changes->base, &ledger->held.news)
-                                               : status;
+    if (status == MESHSYNC_OK) {
+        status = post->plan.replaces ? msy_storage_log_base(post->storage, post->plan.first,
+                                                            &changes->base, post->error)
+                                     : msy_vector_copy(&changes->base, &ledger->held.news);
+    }
     status = status == MESHSYNC_OK
                  ? msy_ledger_lacks(&changes->base, view->log, &view->tips, &changes->news)
                  : status;
@@ -160,20 +183,21 @@ static meshsync_status post_upload(struct log_post *post, bool has_seals)
                : status;
 }
 
-static meshsync_status post_send(struct msy_storage *storage, bool is_full, meshsync_error *error)
+static meshsync_status post_send(struct msy_storage *storage, struct log_plan plan,
+                                 meshsync_error *error)
 {
     const struct msy_storage_state *state = storage->state;
     const bool has_seals = state->view.seals != 0 && state->view.seals != state->ledger.held.seals;
-    struct log_post post = {.storage = storage, .error = error};
+    struct log_post post = {.storage = storage, .plan = plan, .error = error};
     struct msy_buf *const buffers[] = {&post.part, &post.encoded, &post.acks, &post.tags, NULL};
     msy_note_init(&post.note.changes, storage->alloc);
     for (size_t i = 0; buffers[i] != NULL; i++) {
         msy_buf_init(buffers[i], storage->alloc, MSY_LOG_PART_BYTES);
     }
-    meshsync_status status = post_describe(&post, is_full);
+    meshsync_status status = post_describe(&post);
     if (status == MESHSYNC_OK &&
         (post.note.changes.news.count > 0 || has_seals || post.acks.len > 0 || post.tags.len > 0)) {
-        status = post_upload(&post, is_full || has_seals);
+        status = post_upload(&post, plan.replaces || has_seals);
     }
     for (size_t i = 0; buffers[i] != NULL; i++) {
         msy_buf_fini(buffers[i]);
@@ -193,24 +217,53 @@ static bool post_replaces(const struct msy_storage *storage, const struct msy_kn
                                          msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR)));
 }
 
-static bool post_is_due(const struct msy_storage *storage)
+/* Returns the first envelope that a merge should replace, or 0 if no merge is possible. */
+static size_t post_find_merge(const struct msy_storage *storage)
+{
+    const struct msy_buf *list = &storage->state->ledger.envelopes;
+    const struct msy_known_envelope *known = (const void *)list->data;
+    struct msy_merge_search search = {.count = 0};
+    size_t first = 0;
+    for (size_t i = list->len / sizeof *known - 1; i > 0; i--) {
+        if (!post_replaces(storage, &known[i])) {
+            continue;
+        }
+        if ((known[i].flags & MSY_KNOWN_PLAIN) == 0 ||
+            post_generation(&known[i - 1]) > post_generation(&known[i])) {
+            break; /* The list is unsorted only if the read after an upload has failed. */
+        }
+        msy_merge_search_add(&search, msy_get_be64(known[i].bytes),
+                             post_generation(&known[i - 1]) < post_generation(&known[i]));
+        first = search.count == search.added ? i : first;
+    }
+    return first;
+}
+
+static struct log_plan post_plan(const struct msy_storage *storage)
 {
     const struct msy_buf *list = &storage->state->ledger.envelopes;
     const struct msy_known_envelope *known = (const void *)list->data;
     uint64_t total = 0, largest = 0, count = 0;
+    bool has_undeleted = false;
     for (size_t i = 0; i < list->len / sizeof *known; i++) {
         const uint64_t bytes = msy_get_be64(known[i].bytes);
+        has_undeleted = has_undeleted || (known[i].flags & MSY_KNOWN_REPLACED) != 0;
         if ((known[i].flags & MSY_KNOWN_REPLACED) != 0 || !post_replaces(storage, &known[i])) {
             continue;
         }
         if ((known[i].flags & MSY_KNOWN_DAMAGED) != 0 || post_has_erased(storage, &known[i])) {
-            return true;
+            return (struct log_plan){.replaces = true};
         }
         total += bytes;
         largest = bytes > largest ? bytes : largest;
         count += 1;
     }
-    return count >= POST_ENVELOPES_MAX || (count >= POST_ENVELOPES_MIN && total / 2 > largest);
+    if (count < MSY_MERGE_DUE_OBJECTS || total / 2 > largest) {
+        return (struct log_plan){.replaces = count >= MSY_MERGE_DUE_OBJECTS};
+    }
+    /* With credentials that cannot delete, each merge would only add to the log. */
+    return has_undeleted ? (struct log_plan){.replaces = false}
+                         : (struct log_plan){.replaces = true, .first = post_find_merge(storage)};
 }
 
 static meshsync_status post_may_compact(const struct msy_storage *storage, meshsync_error *error)
@@ -274,21 +327,25 @@ meshsync_status msy_storage_log_write(struct msy_storage *storage, meshsync_erro
     const bool is_asked =
         !state->has_compacted &&
         msy_storage_has_flag(storage, MESHSYNC_STORAGE_COMPACT | MESHSYNC_STORAGE_REPAIR);
-    const bool compacts =
-        (is_asked || post_is_due(storage)) && post_may_compact(storage, NULL) == MESHSYNC_OK;
-    meshsync_status status = post_send(storage, compacts, error);
+    const struct log_plan plan = post_may_compact(storage, NULL) != MESHSYNC_OK
+                                     ? (struct log_plan){.replaces = false}
+                                 : is_asked ? (struct log_plan){.replaces = true}
+                                            : post_plan(storage);
+    const bool compacts = plan.replaces;
+    meshsync_status status = post_send(storage, plan, error);
     if (status != MESHSYNC_OK || (is_asked && !compacts)) {
         return status != MESHSYNC_OK ? status : post_may_compact(storage, error);
     }
     struct msy_known_envelope *known = (void *)state->ledger.envelopes.data;
-    /* The full envelope is durable and in the ledger. A space without changes needs none. */
+    /* The replacement is durable and in the ledger. A space without changes needs none, and neither
+     * do envelopes that only repeat earlier ones. */
     MSY_ASSERT(!compacts || state->ledger.envelopes.len > count * sizeof *known ||
-               state->view.tips.count == 0);
-    for (size_t i = 0; compacts && i < count; i++) {
+               state->view.tips.count == 0 || plan.first > 0);
+    for (size_t i = plan.first; compacts && i < count; i++) {
         known[i].flags |=
             post_replaces(storage, &known[i]) ? MSY_KNOWN_REPLACED | MSY_KNOWN_SETTLED : 0;
     }
-    state->has_compacted = state->has_compacted || compacts;
+    state->has_compacted = state->has_compacted || (compacts && plan.first == 0);
     status = post_delete_replaced(storage, error);
     status = status == MESHSYNC_OK && compacts ? msy_keys_compact(storage, error) : status;
     /* A failure to delete matters only if the caller asked for it, or if erased data remains.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Uploads envelopes to log/, and deletes those that a full envelope has replaced. */
+/* Uploads envelopes to log/, and deletes those that a later one has replaced. */
 #ifndef MSY_STORAGE_LOG_WRITE_H
 #define MSY_STORAGE_LOG_WRITE_H
 

@@ -341,7 +341,7 @@ meshsync_status msy_packs_delete_hidden(struct msy_packs *packs, struct msy_pack
 
 /* Tests the credentials by deleting a name that no index has. If they could not delete the small
  * indexes, each merge would only add a larger one. */
-static bool pack_can_delete(const struct msy_packs *packs)
+bool msy_packs_can_delete(const struct msy_packs *packs)
 {
     const meshsync_cold_tier *backend = &packs->storage->backend;
     meshsync_error ignored = {.status = MESHSYNC_OK};
@@ -365,7 +365,7 @@ static void pack_choose_indexes(struct msy_packs *packs, bool purges)
             indexes[packs->packs.items[i].index].described += 1;
         }
     }
-    const bool merges = small >= PACK_SMALL_INDEXES_MAX && pack_can_delete(packs);
+    const bool merges = small >= PACK_SMALL_INDEXES_MAX && msy_packs_can_delete(packs);
     for (uint32_t i = 1; i < packs->indexes.end; i++) {
         struct msy_pack *index = &indexes[i];
         /* A purge also deletes an unreadable index, because it may mention erased contents. The

@@ -18,6 +18,8 @@ meshsync_status msy_packs_fingerprint(struct msy_packs *packs, uint64_t *fingerp
 /* Indexes the packs that no index describes. Also merges small indexes and, if `purges` is set,
  * replaces all that mention a deleted pack. */
 meshsync_status msy_packs_write_index(struct msy_packs *packs, bool purges);
+/* True if the device may delete, and its credentials allow it. This takes one request. */
+bool msy_packs_can_delete(const struct msy_packs *packs);
 /* Deletes, or creates as markers, the names of the chosen objects under a prefix. */
 meshsync_status msy_packs_apply_chosen(struct msy_packs *packs, const struct msy_pack_table *table,
                                        const char *prefix, bool deletes);

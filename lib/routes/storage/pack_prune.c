@@ -2,8 +2,11 @@
 /* Deletes unreferenced contents without a lock. It retires packs, reads the log again, copies what
  * is still referenced, and only then deletes them. A pusher looks for markers after its envelope,
  * so at least one of the two sees the other. */
+#include <stdlib.h>
+
 #include "files/all_references.h"
 #include "storage/marker.h"
+#include "storage/merge_rule.h"
 #include "storage/packs.h"
 #include "storage/state.h"
 
@@ -21,6 +24,7 @@ struct pack_pruner {
     uint64_t grace_ms, wait_ms;
     uint64_t erasures; /* Of the session, before the references were found. */
     bool is_erasure;
+    bool is_merge;      /* Every content counts as referenced. */
     bool only_finishes; /* It retires no further packs, which would restart the wait. */
     /* Once compaction has discarded history, replaced files look like erased ones. No pack is then
      * deleted until all writers have acknowledged the erasure. */
@@ -64,10 +68,10 @@ static meshsync_status pack_find_references(struct pack_pruner *pruner)
 {
     struct msy_packs *packs = pruner->packs;
     for (uint32_t i = 1; i < packs->extents_end; i++) {
-        packs->extents[i].is_referenced = packs->extents[i].is_needed = false;
+        packs->extents[i].is_referenced = packs->extents[i].is_needed = pruner->is_merge;
     }
     pruner->erasures = packs->storage->erasures;
-    if (packs->extents_end <= 1) {
+    if (packs->extents_end <= 1 || pruner->is_merge) {
         return MESHSYNC_OK;
     }
     meshsync_space *space = packs->storage->space;
@@ -150,6 +154,27 @@ static meshsync_status pack_rescue(struct pack_pruner *pruner)
     return status == MESHSYNC_OK ? msy_packs_drain(packs) : status;
 }
 
+/* After a merge has failed to read a pack, this spares the unreadable packs and copies the rest. */
+static meshsync_status pack_rescue_singly(struct pack_pruner *pruner, meshsync_status status)
+{
+    struct msy_packs *packs = pruner->packs;
+    if (status == MESHSYNC_OK || msy_packs_is_outage(status) || packs->failed != MESHSYNC_OK) {
+        return status;
+    }
+    for (uint32_t i = 1; i < packs->packs.end; i++) {
+        for (uint32_t k = 1; packs->packs.items[i].is_chosen && k < packs->extents_end; k++) {
+            packs->extents[k].is_referenced = packs->extents[k].pack == i;
+        }
+        status = packs->packs.items[i].is_chosen ? pack_rescue(pruner) : MESHSYNC_OK;
+        if (msy_packs_is_outage(status) || packs->failed != MESHSYNC_OK) {
+            return status;
+        }
+        packs->packs.items[i].is_chosen = packs->packs.items[i].is_chosen && status == MESHSYNC_OK;
+    }
+    msy_error_clear(packs->error);
+    return msy_packs_drain(packs);
+}
+
 /* With cached listings, a pusher can miss the markers while this node misses its envelope. Sets
  * wait_ms until the markers are too old for that. */
 static meshsync_status pack_settle(struct pack_pruner *pruner)
@@ -192,7 +217,10 @@ static meshsync_status pack_delete_chosen(struct pack_pruner *pruner)
         status = msy_storage_read(packs->storage, packs->error);
         status = status == MESHSYNC_OK ? msy_packs_refresh(packs) : status;
         status = status == MESHSYNC_OK ? pack_find_references(pruner) : status;
-        status = status == MESHSYNC_OK ? pack_rescue(pruner) : status;
+        if (status == MESHSYNC_OK) {
+            status = pack_rescue(pruner);
+            status = pruner->is_merge ? pack_rescue_singly(pruner, status) : status;
+        }
     } while (status == MESHSYNC_E_NOT_FOUND && ++attempts < PACK_ATTEMPTS_MAX);
     /* While the deletion waits, pushes already rely on the copies. */
     if (status != MESHSYNC_OK || pack_defers_deletion(pruner)) {
@@ -283,6 +311,82 @@ meshsync_status msy_packs_prune(struct msy_packs *packs, uint64_t grace_ms,
         msy_files_min(pruned->freed_bytes, packs->uploaded_bytes - uploaded_bytes);
     return status;
 }
+
+/* ---- Merging small packs ---- */
+
+enum {
+    PACK_SMALL_BYTES = 256 << 10,     /* Reading more than this outweighs the cost of a request. */
+    PACK_MERGE_BYTES_MAX = 512 << 10, /* Limits what a small push downloads. */
+    PACK_MERGE_PACKS_MAX = 256        /* The next pushes merge the rest of a backlog. */
+};
+
+struct pack_small {
+    uint32_t bytes, number;
+};
+
+static int pack_smallest_first(const void *a, const void *b)
+{
+    const struct pack_small *left = a;
+    const struct pack_small *right = b;
+    return (left->bytes > right->bytes) - (left->bytes < right->bytes);
+}
+
+/* Clears `list` unless a merge is due, and otherwise leaves the struct pack_small to merge. */
+static meshsync_status pack_find_merge(const struct msy_packs *packs, struct msy_buf *list)
+{
+    struct msy_merge_search search = {.count = 0};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 1; i < packs->packs.end && status == MESHSYNC_OK; i++) {
+        const struct msy_pack *pack = &packs->packs.items[i];
+        const struct pack_small small = {pack->bytes, i};
+        if (pack->is_listed && pack->is_known && pack->bytes < PACK_SMALL_BYTES) {
+            status = msy_buf_append(list, &small, sizeof small);
+        }
+    }
+    struct pack_small *all = (void *)list->data;
+    const size_t count = list->len / sizeof *all;
+    if (status == MESHSYNC_OK && count >= MSY_MERGE_DUE_OBJECTS) {
+        qsort(all, count, sizeof *all, pack_smallest_first);
+        for (size_t i = 0; i < msy_files_min(count, PACK_MERGE_PACKS_MAX); i++) {
+            msy_merge_search_add(&search, all[i].bytes,
+                                 search.count == 0 ||
+                                     search.added_bytes + all[i].bytes <= PACK_MERGE_BYTES_MAX);
+        }
+    }
+    list->len = search.count * sizeof *all;
+    return status;
+}
+
+meshsync_status msy_packs_merge(struct msy_packs *packs)
+{
+    struct pack_pruner pruner = {.packs = packs, .is_merge = true};
+    struct msy_buf list;
+    msy_buf_init(&list, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
+    pruner.parts = pruner.wants = list;
+    meshsync_status status = pack_find_merge(packs, &list);
+    bool merges = status == MESHSYNC_OK && list.len > 0 && !packs->storage->has_weak_listings &&
+                  msy_packs_can_delete(packs);
+    status = merges ? msy_storage_find_mounts(packs->storage, packs->error) : status;
+    /* With weak listings, a merge could not delete its packs before the push has ended. */
+    merges = merges && status == MESHSYNC_OK && !packs->storage->has_weak_listings;
+    for (uint32_t i = 1; merges && i < packs->packs.end; i++) {
+        struct msy_pack *pack = &packs->packs.items[i];
+        pack->is_chosen = pack->is_retired && !pack->is_listed; /* A killed merge's marker. */
+    }
+    const struct pack_small *small = (const void *)list.data;
+    for (size_t i = 0; merges && i < list.len / sizeof *small; i++) {
+        struct msy_pack *pack = &packs->packs.items[small[i].number];
+        pack->is_chosen = pack->is_retired = true;
+    }
+    status = merges ? pack_delete_chosen(&pruner) : status;
+    status = merges && status == MESHSYNC_OK ? msy_packs_write_index(packs, false) : status;
+    msy_buf_fini(&pruner.parts);
+    msy_buf_fini(&pruner.wants);
+    msy_buf_fini(&list);
+    return status;
+}
+
+/* ---- Erasing ---- */
 
 /* Gets the fingerprint of the objects that were examined, unless a pack could not be. */
 static meshsync_status pack_vouch(const struct msy_packs *packs, const struct msy_pack_table *table,

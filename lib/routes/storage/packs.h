@@ -26,6 +26,9 @@ struct msy_packs_pruned {
 /* Frees the contents that no value, tag or excluded change references. Only for pushed paths. */
 meshsync_status msy_packs_prune(struct msy_packs *packs, uint64_t grace_ms,
                                 struct msy_packs_pruned *pruned);
+/* Once there are many small packs, copies all contents of some into one. It uses the last refresh,
+ * and makes no request unless a merge is due. No erasure may be pending. */
+meshsync_status msy_packs_merge(struct msy_packs *packs);
 /* Removes every trace of such contents, in any space, unless the history references them. A repeat
  * for the same erasures, packs and indexes makes two requests. If a later call must finish the
  * work, it succeeds and says why in *delay. If compaction has discarded history outside a pushed

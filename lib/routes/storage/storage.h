@@ -9,7 +9,8 @@
  *                  exist. One thread at a time uses a session, but any may call its backend.
  *   visit          One sync: read the log, upload files and changes, and fetch the wanted files.
  *   envelope       Signed and encrypted changes. A full one has all the changes of its writer.
- *   log            All the envelopes. Compaction replaces many of them with a full one.
+ *   log            All the envelopes. A compaction replaces them with a full one, and a merge
+ *                  replaces the latest ones with one.
  *   storage key    Encrypts envelopes and packs. Key objects hand it to the members.
  *   ledger         This node's memory of the keys, of the envelopes and of the changes in the log.
  *   view           A read transaction of the node's store, with the members as of that moment.
@@ -24,8 +25,8 @@
  *   3. A visit with files makes its packs durable before its envelope. The exception is a damaged
  *      log, which gets the changes first because they may repair it.
  *   4. An envelope is uploaded in parts, and counts only once its last part, the head, exists.
- *   5. An envelope is deleted only after a full one is durable whose writer had applied it. Only
- *      an erasure or a repair also deletes envelopes that could not be applied.
+ *   5. An envelope is deleted only after a replacement is durable whose writer had applied it.
+ *      Only an erasure or a repair also deletes envelopes that could not be applied.
  *   6. The listing of the packs decides which contents exist. Indexes only save requests.
  *   7. A prune deletes a pack only after it has retired it, read the log again, and copied what is
  *      still referenced. A writer looks for markers again after its envelope. So either the prune
@@ -41,7 +42,7 @@
  *      and so resumes the upload. A prune deletes the packs that never get a reference.
  *   3. Put the parts of the envelope, and then its head. Readers skip parts without a head, the
  *      next visit sends the changes again, and a later compaction deletes those parts.
- *   4. To compact, delete the replaced envelopes. Any that remain only repeat changes.
+ *   4. To compact or merge, delete the replaced envelopes. Any that remain only repeat changes.
  *   5. Save the ledger. Without this step, the next visit reads its own envelope like any other.
  *   6. List the markers and the packs again, upload the contents that lack an unretired copy, and
  *      save a fingerprint of the result. Without the fingerprint, the next visit repeats this.

@@ -23,7 +23,8 @@ static struct {
     int written[WRITERS], confirmed[WRITERS];
     int seen[NEWCOMER + 1][WRITERS];
     bool is_busy[NEWCOMER + 1];
-    bool is_damaged; /* An object was changed or removed since the last repair. */
+    bool is_damaged;  /* An object was changed or removed since the last repair. */
+    bool only_merges; /* No visit asks for a compaction. */
     int overlaps_left;
 } model;
 static int failed_visits, refused_visits, overlaps;
@@ -104,7 +105,7 @@ static void visit(int member, uint64_t flags, bool is_cut)
 
 static void visit_at_random(int member)
 {
-    const uint64_t flags = draw(3) == 0 ? MESHSYNC_STORAGE_COMPACT : 0;
+    const uint64_t flags = draw(3) == 0 && !model.only_merges ? MESHSYNC_STORAGE_COMPACT : 0;
     visit(member, flags, draw(3) == 0);
 }
 
@@ -113,6 +114,9 @@ static void overlap(void)
     const int member = draw((size_t)5 * WRITERS);
     if (member < WRITERS && !model.is_busy[member] && model.overlaps_left-- > 0) {
         overlaps++;
+        if (model.only_merges && model.written[member] < STEPS / 2) {
+            write_one(member);
+        }
         visit_at_random(member);
     }
 }
@@ -240,8 +244,43 @@ static void confirmed_writes_survive(void **state)
                   overlaps, refused_visits);
 }
 
+/* The first envelope outweighs all later ones, which are therefore merged and not compacted. */
+static void merges_keep_the_log_short_and_whole(void **state)
+{
+    static char ballast[100000];
+    memset(&model, 0, sizeof model);
+    msy_prng_init(&model.prng, number_of("MESHSYNC_SEED", 1));
+    model.only_merges = true;
+    (void)team_setup(state);
+    for (size_t i = 0; i + 1 < sizeof ballast; i++) {
+        ballast[i] = (char)('0' + draw(64));
+    }
+    api_put(team.at[0].space, "ballast", ballast);
+    visit(0, MESHSYNC_STORAGE_COMPACT, false);
+    const struct shelf_object *first = shelf_last("log/");
+    for (int member = 1; member < WRITERS; member++) {
+        team_join(member, team.ticket);
+        visit(member, 0, false);
+    }
+    team.meanwhile = overlap;
+    for (int n = 0; n < STEPS / 2; n++) {
+        model.overlaps_left = 3;
+        write_one(n % WRITERS);
+        visit_at_random(n % WRITERS);
+        model.overlaps_left = draw(2);
+        check_newcomer();
+    }
+    repair();
+    check_newcomer();
+    assert_memory_equal(model.seen[NEWCOMER], model.written, sizeof model.written);
+    assert_true(first->is_present);
+    assert_in_range(shelf_count("log/"), 2, 7);
+    (void)team_teardown(state);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(confirmed_writes_survive)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(confirmed_writes_survive),
+                                       cmocka_unit_test(merges_keep_the_log_short_and_whole)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
