@@ -108,10 +108,30 @@ def damage(checks, team):
     team.pull("the restored pack", -2)
 
 
+def large_index(checks, team):
+    ada, bucket = team.ada, team.bucket
+    for number in range(800):
+        ada.write(f"d/many/{number}", os.urandom(130))
+    team.push()
+    name = max(bucket.names("index/"), key=lambda name: len(bucket.objects[name]))
+    copy = ada.home / ".meshwork/d" / name.replace("/", "-")
+    for is_damaged in (False, True, False):
+        if is_damaged:
+            copy.write_bytes(copy.read_bytes()[::-1])
+        bucket.requests.clear()
+        ada.write("d/many/copy", (ada.home / f"d/many/{len(team.versions)}").read_bytes())
+        ada.must("push", "d")  # It adds no pack, so no index is merged.
+        team.note()
+        checks.equal(bucket.traffic("GET", name)[0], int(is_damaged), "downloads of the index")
+    del bucket.objects[name]
+    team.push()
+    checks.that(not copy.exists(), "the copy goes with its index")
+
+
 def test(checks):
     with Place("old-history") as place, Bucket(place) as bucket:
         team = Team(checks, bucket)
-        for case in (requests, simultaneous_reader, kills, damage):
+        for case in (requests, simultaneous_reader, kills, damage, large_index):
             case(checks, team)
 
 

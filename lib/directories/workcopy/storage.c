@@ -80,7 +80,11 @@ meshsync_status msy_wc_storage_read(struct msy_wc_call *call)
     }
     if (status == MESHSYNC_OK) {
         call->has_synced = storage->is_read = true;
-        return msy_packs_new(storage->session, &storage->packs, call->error);
+        status = msy_packs_new(storage->session, &storage->packs, call->error);
+        if (status == MESHSYNC_OK) {
+            storage->packs->cache_fd = &call->record.dir_fd;
+        }
+        return status;
     }
     storage->problem = *call->error;
     storage->problem.status = status;

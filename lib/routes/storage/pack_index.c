@@ -3,6 +3,7 @@
 #include "storage/pack_index.h"
 
 #include "bucket/bucket.h"
+#include "storage/pack_cache.h"
 
 enum {
     PACK_TAIL_BYTES = 32 << 10, /* Holds the catalog of a few large files. */
@@ -153,8 +154,7 @@ static meshsync_status pack_end_object(const struct msy_pack_job *job, struct ms
 
 static meshsync_status pack_get_index(struct msy_pack_job *job)
 {
-    return msy_pack_get(&job->object, (struct msy_cstore_range){0, job->object.bytes}, &job->data,
-                        &job->error);
+    return msy_pack_cache_get(((const struct pack_refresh *)job->user)->packs, job);
 }
 
 static meshsync_status pack_end_index(struct msy_pack_job *job)
@@ -265,6 +265,9 @@ meshsync_status msy_packs_refresh(struct msy_packs *packs)
         }
     }
     msy_pack_jobs_trim(&packs->requests);
+    if (status == MESHSYNC_OK) {
+        msy_pack_cache_evict(packs);
+    }
     return status;
 }
 
@@ -272,7 +275,7 @@ meshsync_status msy_packs_refresh(struct msy_packs *packs)
 
 static meshsync_status pack_put_index(struct msy_pack_job *job)
 {
-    return msy_pack_put(&job->object, &job->data, &job->error);
+    return msy_pack_cache_put(job->user, job);
 }
 
 static meshsync_status pack_put_marker(struct msy_pack_job *job)

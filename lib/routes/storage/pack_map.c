@@ -8,7 +8,7 @@
  * has one for each pack that it spans, and for each long run of zeros. Extents may overlap, because
  * members upload without a lock, and a prune copies before it deletes.
  *
- * The node stores no copy of the map. msy_packs_refresh() builds it in memory from the indexes, so
+ * Only copies of indexes are stored. msy_packs_refresh() builds the map in memory from them, so
  * its size limits the number of files in a storage:
  *
  *   An extent   48 bytes for the content's root (id, length, height, padding), 16 for the range,

@@ -77,6 +77,8 @@ struct msy_packs {
     meshsync_error unreadable; /* Why the last refresh could not read a pack. */
     struct msy_buf candidates;
 
+    /* Points to a directory for pack_cache.h, or to -1 while there is none. May be NULL. */
+    const int *cache_fd;
     struct msy_pack_jobs requests, uploads;
     struct msy_pack_catalog {
         pthread_mutex_t lock; /* Held by the job that loads or copies it. */
