@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "courier/scheduler.h"
 #include "courier/step.h"
 
 enum {
@@ -14,13 +15,7 @@ enum {
 };
 
 struct worker {
-    struct worker *next;
-    meshsync_node *node;
-    uint32_t space;
-    pthread_t thread;
-    bool joinable, running;
-    bool woken;
-    bool has_commits;           /* Since the current step began. Files wake the thread too. */
+    struct msy_route_thread base;
     bool cancelled;             /* The client must be replaced. */
     struct msy_mailbox *client; /* Only the worker's own thread changes it. */
     /* The numbers of the last request, of the last one attempted, and of the last one fulfilled. */
@@ -41,32 +36,34 @@ struct worker {
 };
 
 struct msy_couriers {
-    pthread_mutex_t lock; /* Guards all workers. */
-    _Atomic bool started;
-    _Atomic uint32_t running;
-    struct worker *workers;
+    struct msy_scheduler scheduler;
 };
 
 static void couriers_lock(const meshsync_node *node)
 {
-    (void)pthread_mutex_lock(&node->couriers->lock);
+    (void)pthread_mutex_lock(&node->couriers->scheduler.lock);
 }
 
 static void couriers_unlock(const meshsync_node *node)
 {
-    (void)pthread_mutex_unlock(&node->couriers->lock);
+    (void)pthread_mutex_unlock(&node->couriers->scheduler.lock);
 }
 
-static void worker_wake(struct worker *worker)
+static struct worker *worker_of(struct msy_route_thread *thread)
 {
-    if (!worker->woken && worker->client != NULL) {
-        msy_mailbox_wake(worker->client);
+    return (struct worker *)thread;
+}
+
+static void worker_wake(struct msy_route_thread *thread)
+{
+    if (worker_of(thread)->client != NULL) {
+        msy_mailbox_wake(worker_of(thread)->client);
     }
-    worker->woken = true;
 }
 
-static void worker_cancel(struct worker *worker)
+static void worker_cancel(struct msy_route_thread *thread)
 {
+    struct worker *worker = worker_of(thread);
     worker->cancelled = true;
     if (worker->client != NULL) {
         msy_mailbox_cancel(worker->client);
@@ -88,10 +85,10 @@ struct shift {
 
 static void shift_drop_client(struct shift *shift)
 {
-    couriers_lock(shift->worker->node);
+    couriers_lock(shift->worker->base.node);
     shift->worker->client = NULL;
     shift->worker->outage.status = MESHSYNC_OK;
-    couriers_unlock(shift->worker->node);
+    couriers_unlock(shift->worker->base.node);
     if (shift->courier.client != NULL) {
         msy_mailbox_free(shift->courier.client);
         shift->courier.client = NULL;
@@ -101,11 +98,11 @@ static void shift_drop_client(struct shift *shift)
 static void worker_on_connect(void *user, const meshsync_error *outcome)
 {
     struct worker *worker = user;
-    couriers_lock(worker->node);
+    couriers_lock(worker->base.node);
     worker->outage = outcome->status == MESHSYNC_E_UNREACHABLE
                          ? *outcome
                          : (meshsync_error){.status = MESHSYNC_OK};
-    couriers_unlock(worker->node);
+    couriers_unlock(worker->base.node);
 }
 
 /* Creates a client for the courier's place, unless there is one. */
@@ -120,19 +117,19 @@ static meshsync_status shift_prepare(struct shift *shift, bool cancelled)
     if (courier->client != NULL || shift->place.address[0] == '\0') {
         return MESHSYNC_OK;
     }
-    const meshsync_status status =
-        msy_courier_new_client(courier, worker->node->identity, &courier->client, &shift->error);
+    const meshsync_status status = msy_courier_new_client(courier, worker->base.node->identity,
+                                                          &courier->client, &shift->error);
     if (status == MESHSYNC_OK) {
         msy_mailbox_on_connect(courier->client, worker_on_connect, worker);
     }
-    couriers_lock(worker->node);
+    couriers_lock(worker->base.node);
     worker->client = courier->client;
     if (worker->cancelled) {
-        worker_cancel(worker);
-    } else if (worker->woken && status == MESHSYNC_OK) {
+        worker_cancel(&worker->base);
+    } else if (worker->base.woken && status == MESHSYNC_OK) {
         msy_mailbox_wake(worker->client);
     }
-    couriers_unlock(worker->node);
+    couriers_unlock(worker->base.node);
     return status;
 }
 
@@ -168,7 +165,7 @@ static void shift_publish(struct shift *shift, meshsync_status status, bool hurr
 {
     struct msy_courier *courier = &shift->courier;
     struct worker *worker = shift->worker;
-    meshsync_node *node = worker->node;
+    meshsync_node *node = worker->base.node;
     const struct msy_log_ids ids = {.space = courier->view.space->id};
     const bool waits =
         status == MESHSYNC_E_REFUSED && courier->view.joining && courier->refusal == 0;
@@ -225,43 +222,43 @@ static bool shift_check_in(void *user)
         }
         shift_publish(shift, MESHSYNC_OK, false);
     }
-    couriers_lock(worker->node);
+    couriers_lock(worker->base.node);
     const bool hurry = worker_is_awaited(worker) || worker->round > worker->tried;
-    const bool has_news = worker->has_commits || worker->cancelled ||
+    const bool has_news = worker->base.has_commits || worker->cancelled ||
                           shift->serial != worker->asked || hurry != courier->order.hurry;
-    couriers_unlock(worker->node);
-    return has_news || shift->mode != msy_network_metered(worker->node->network);
+    couriers_unlock(worker->base.node);
+    return has_news || shift->mode != msy_network_metered(worker->base.node->network);
 }
 
 static void shift_explain(void *user, const char *reason)
 {
     const struct shift *shift = user;
     struct worker *worker = shift->worker;
-    couriers_lock(worker->node);
+    couriers_lock(worker->base.node);
     worker->state = MESHSYNC_SPACE_RELAY_WAITING;
     (void)msy_fail(&worker->problem, MESHSYNC_E_REFUSED, "%s", reason);
     worker->place = shift->place;
     worker->at = shift->courier.ledger.at;
     worker->described = true;
-    couriers_unlock(worker->node);
+    couriers_unlock(worker->base.node);
 }
 
 /* Reads what other threads want. Returns true if they have cancelled the client. */
 static bool shift_take_order(struct shift *shift, struct msy_courier_order *order)
 {
     struct worker *worker = shift->worker;
-    couriers_lock(worker->node);
+    couriers_lock(worker->base.node);
     const bool cancelled = worker->cancelled;
     const bool waited = worker_is_awaited(worker);
     const bool in_round = worker->round > worker->tried;
     *order = (struct msy_courier_order){.hurry = waited || in_round,
                                         .retry = shift->serial != worker->asked,
-                                        .local = worker->woken,
+                                        .local = worker->base.woken,
                                         .bytes_max = in_round && !waited ? worker->round_bytes : 0};
     shift->serial = worker->asked;
-    worker->woken = worker->has_commits = false;
-    worker->cancelled = !atomic_load(&worker->node->couriers->started);
-    couriers_unlock(worker->node);
+    worker->base.woken = worker->base.has_commits = false;
+    worker->cancelled = !atomic_load(&worker->base.node->couriers->scheduler.started);
+    couriers_unlock(worker->base.node);
     return cancelled;
 }
 
@@ -293,7 +290,7 @@ static void shift_wait(struct shift *shift, bool metered)
 static bool shift_turn(struct shift *shift)
 {
     struct msy_courier *courier = &shift->courier;
-    meshsync_node *node = shift->worker->node;
+    meshsync_node *node = shift->worker->base.node;
     struct msy_courier_order order;
     meshsync_status status = shift_prepare(shift, shift_take_order(shift, &order));
     const uint64_t mode = msy_network_metered(node->network);
@@ -337,11 +334,12 @@ static bool shift_turn(struct shift *shift)
     return true;
 }
 
-static meshsync_status worker_serve(struct worker *worker)
+static meshsync_status worker_serve(struct msy_route_thread *thread)
 {
-    meshsync_node *node = worker->node;
+    struct worker *worker = worker_of(thread);
+    meshsync_node *node = worker->base.node;
     meshsync_space *space = NULL;
-    const meshsync_status status = msy_spaces_by_number(node, worker->space, &space, NULL);
+    const meshsync_status status = msy_spaces_by_number(node, worker->base.space, &space, NULL);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
@@ -363,192 +361,93 @@ static meshsync_status worker_serve(struct worker *worker)
         (void)msy_courier_save(&shift->courier, NULL);
     }
     shift_drop_client(shift);
+    couriers_lock(node);
+    worker->described = false;
+    couriers_unlock(node);
     msy_courier_fini(&shift->courier);
     msy_free(&node->alloc, shift, sizeof *shift);
     return MESHSYNC_OK;
 }
 
-static void *worker_run(void *user)
+/* ---- Other threads ---- */
+
+static void worker_init(struct msy_route_thread *thread)
 {
-    struct worker *worker = user;
-    meshsync_node *node = worker->node;
-    for (bool again = true; again;) {
-        again = worker_serve(worker) != MESHSYNC_OK &&
-                msy_progress_sleep(&node->progress, WORKER_LEASE_MS);
-        couriers_lock(node);
-        again = again || worker->woken; /* The space may have got a relay meanwhile. */
-        worker->woken = false;
-        worker->running = again;
-        worker->described = false;
-        (void)atomic_fetch_sub(&node->couriers->running, again ? 0 : 1);
-        couriers_unlock(node);
-    }
-    msy_progress_signal(&node->progress, MSY_PROGRESS_PEERS);
-    return NULL;
+    msy_vector_init(&worker_of(thread)->held, &thread->node->alloc);
 }
 
-/* ---- Other threads ---- */
+static void worker_fini(struct msy_route_thread *thread)
+{
+    msy_vector_fini(&worker_of(thread)->held);
+}
+
+static const struct msy_route_kind couriers_kind = {.name = "relay",
+                                                    .thread_name = "meshsync-relay",
+                                                    .thread_bytes = sizeof(struct worker),
+                                                    .is_mentioned = msy_relay_mentioned,
+                                                    .serve = worker_serve,
+                                                    .init = worker_init,
+                                                    .fini = worker_fini,
+                                                    .wake = worker_wake,
+                                                    .cancel = worker_cancel};
 
 static struct worker *couriers_find(const meshsync_node *node, uint32_t space)
 {
-    struct worker *worker = node->couriers->workers;
-    while (worker != NULL && worker->space != space) {
-        worker = worker->next;
-    }
-    return worker;
-}
-
-/* Wakes or starts the thread of a space. The caller holds the lock. */
-static meshsync_status couriers_hire(meshsync_node *node, uint32_t space, meshsync_error *error)
-{
-    struct worker *worker = couriers_find(node, space);
-    if (!atomic_load(&node->couriers->started)) {
-        return msy_fail(error, MESHSYNC_E_UNREACHABLE,
-                        "cannot reach the relay: the node is not started");
-    }
-    if (worker == NULL) {
-        worker = msy_new(&node->alloc, sizeof *worker);
-        if (worker == NULL) {
-            return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
-        }
-        *worker = (struct worker){.next = node->couriers->workers, .node = node, .space = space};
-        msy_vector_init(&worker->held, &node->alloc);
-        node->couriers->workers = worker;
-    }
-    if (worker->running) {
-        worker_wake(worker);
-        return MESHSYNC_OK;
-    }
-    if (worker->joinable) {
-        (void)pthread_join(worker->thread, NULL); /* It no longer needs the lock. */
-    }
-    const meshsync_status status =
-        msy_thread_start(&worker->thread, "meshsync-relay", false, worker_run, worker, error);
-    worker->joinable = worker->running = status == MESHSYNC_OK;
-    (void)atomic_fetch_add(&node->couriers->running, worker->running ? 1 : 0);
-    return status;
-}
-
-static void couriers_consider(meshsync_node *node, struct msy_store_txn *txn, uint32_t space)
-{
-    meshsync_error error;
-    if (txn == NULL || (msy_space_first(txn, space, &space) == MESHSYNC_OK &&
-                        msy_relay_mentioned(&node->alloc, txn, space))) {
-        couriers_lock(node);
-        const meshsync_status status = couriers_hire(node, space, &error);
-        couriers_unlock(node);
-        if (status != MESHSYNC_OK && status != MESHSYNC_E_UNREACHABLE) {
-            msy_log_write(&node->log, MSY_LOG_ERROR, "relay", "%s", error.message);
-        }
-    }
-}
-
-/* Starts a thread for the space, or for each space if it is 0, that may have a relay. */
-static void couriers_scan(meshsync_node *node, uint32_t space)
-{
-    struct msy_space_row_descriptor row;
-    struct msy_store_txn *txn = NULL;
-    const bool reads = msy_node_begin_read(node, &txn, NULL) == MESHSYNC_OK;
-    if (space != 0) {
-        couriers_consider(node, reads ? txn : NULL, space);
-    }
-    for (uint32_t at = 0;
-         space == 0 && reads && msy_history_next_space(txn, &at, &row) == MESHSYNC_OK;) {
-        couriers_consider(node, txn, at);
-    }
-    msy_wipe(&row, sizeof row);
-    if (reads) {
-        msy_node_end_read(txn);
-    }
+    return worker_of(msy_scheduler_find(&node->couriers->scheduler, space));
 }
 
 meshsync_status msy_couriers_init(meshsync_node *node, meshsync_error *error)
 {
-    node->couriers = msy_new(&node->alloc, sizeof *node->couriers);
-    if (node->couriers == NULL) {
+    struct msy_couriers *all = msy_new(&node->alloc, sizeof *all);
+    if (all == NULL || msy_scheduler_init(&all->scheduler, node, &couriers_kind) != MESHSYNC_OK) {
+        msy_free(&node->alloc, all, sizeof *all);
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    *node->couriers = (struct msy_couriers){.lock = PTHREAD_MUTEX_INITIALIZER};
+    node->couriers = all;
     return MESHSYNC_OK;
 }
 
 void msy_couriers_start(meshsync_node *node)
 {
-    atomic_store(&node->couriers->started, true);
-    couriers_scan(node, 0);
+    msy_scheduler_start(&node->couriers->scheduler);
 }
 
 void msy_couriers_stop(meshsync_node *node)
 {
-    if (node->couriers == NULL) {
-        return;
-    }
-    couriers_lock(node);
-    atomic_store(&node->couriers->started, false);
-    for (struct worker *at = node->couriers->workers; at != NULL; at = at->next) {
-        worker_cancel(at);
-    }
-    couriers_unlock(node);
-    for (struct worker *at = node->couriers->workers; at != NULL; at = at->next) {
-        if (at->joinable) {
-            (void)pthread_join(at->thread, NULL);
-            at->joinable = false;
-        }
+    if (node->couriers != NULL) {
+        msy_scheduler_cancel(&node->couriers->scheduler);
+        msy_scheduler_join(&node->couriers->scheduler);
     }
 }
 
 void msy_couriers_fini(meshsync_node *node)
 {
-    struct msy_couriers *all = node->couriers;
-    if (all == NULL) {
-        return;
+    if (node->couriers != NULL) {
+        msy_scheduler_fini(&node->couriers->scheduler);
+        msy_free(&node->alloc, node->couriers, sizeof *node->couriers);
     }
-    while (all->workers != NULL) {
-        struct worker *worker = all->workers;
-        all->workers = worker->next;
-        msy_vector_fini(&worker->held);
-        msy_free(&node->alloc, worker, sizeof *worker);
-    }
-    (void)pthread_mutex_destroy(&all->lock);
-    msy_free(&node->alloc, all, sizeof *all);
 }
 
 void msy_couriers_changed(meshsync_node *node, const struct msy_replica_effects *effects)
 {
-    bool wakes = effects == NULL;
-    if (node->couriers == NULL || !atomic_load(&node->couriers->started)) {
-        return;
-    }
-    for (uint32_t i = 0; effects != NULL && i < effects->count; i++) {
-        const struct msy_replica_effect *effect = &effects->items[i];
-        if (effect->type == MSY_REPLICA_SPACES) {
-            couriers_scan(node, effect->space != 0 ? effect->space : (uint32_t)effect->lsn_first);
-        }
-        wakes = wakes || effect->type == MSY_REPLICA_COMMITTED ||
-                effect->type == MSY_REPLICA_SPACES || effect->type == MSY_REPLICA_SNAPSHOTS;
-    }
-    if (wakes && atomic_load(&node->couriers->running) > 0) {
-        couriers_lock(node);
-        for (struct worker *at = node->couriers->workers; at != NULL; at = at->next) {
-            at->has_commits = at->has_commits || effects != NULL;
-            worker_wake(at);
-        }
-        couriers_unlock(node);
+    if (node->couriers != NULL) {
+        msy_scheduler_changed(&node->couriers->scheduler, effects);
     }
 }
 
 void msy_couriers_round_begin(meshsync_node *node, uint64_t bytes_max)
 {
     couriers_lock(node);
-    const uint32_t count = atomic_load(&node->couriers->running);
-    for (struct worker *at = node->couriers->workers; at != NULL && count > 0; at = at->next) {
-        at->round = at->running ? ++at->asked : 0;
+    const uint32_t count = atomic_load(&node->couriers->scheduler.running);
+    for (struct worker *at = worker_of(node->couriers->scheduler.threads); at != NULL && count > 0;
+         at = worker_of(at->base.next)) {
+        at->round = at->base.running ? ++at->asked : 0;
         at->round_bytes = bytes_max > 0 ? (bytes_max - 1) / count + 1 : 0;
         at->round_ms = msy_clock_mono_ms();
         at->round_in = at->in_bytes;
         at->round_out = at->out_bytes;
         at->reached = false;
-        worker_wake(at);
+        msy_route_wake(&at->base);
     }
     couriers_unlock(node);
 }
@@ -557,9 +456,10 @@ void msy_couriers_round_get(meshsync_node *node, bool ends, struct msy_relay_rou
 {
     *round = (struct msy_relay_round){.relays = 0};
     couriers_lock(node);
-    for (struct worker *at = node->couriers->workers; at != NULL; at = at->next) {
-        const bool busy = at->running && at->tried < at->round;
-        if (at->round != 0 && (at->running || at->tried >= at->round)) {
+    for (struct worker *at = worker_of(node->couriers->scheduler.threads); at != NULL;
+         at = worker_of(at->base.next)) {
+        const bool busy = at->base.running && at->tried < at->round;
+        if (at->round != 0 && (at->base.running || at->tried >= at->round)) {
             round->relays += 1;
             round->busy += busy ? 1 : 0;
             round->report.peers += at->reached ? 1 : 0;
@@ -570,7 +470,7 @@ void msy_couriers_round_get(meshsync_node *node, bool ends, struct msy_relay_rou
             round->error = busy && at->outage.status != MESHSYNC_OK ? at->outage : round->error;
         }
         if (ends && busy) {
-            worker_cancel(at);
+            worker_cancel(&at->base);
         }
         at->round = ends ? 0 : at->round;
     }
@@ -585,7 +485,7 @@ meshsync_status msy_couriers_describe(meshsync_space *space, struct msy_ledger *
     const bool metered = msy_network_metered(node->network) != MESHSYNC_METERED_NOT;
     couriers_lock(node);
     const struct worker *worker = couriers_find(node, space->number);
-    if (worker != NULL && worker->running) {
+    if (worker != NULL && worker->base.running) {
         relay->state = metered ? MESHSYNC_SPACE_RELAY_PAUSED : MESHSYNC_SPACE_RELAY_CONNECTING;
         relay->in_bytes = worker->in_bytes;
         relay->out_bytes = worker->out_bytes;
@@ -621,7 +521,7 @@ meshsync_status msy_couriers_ask(meshsync_space *space, uint64_t *serial, bool *
     const bool known = worker != NULL && *serial != 0 && *serial <= worker->asked;
     *done = known && worker->done >= *serial;
     if (!*done && (!known || now_ms >= worker->lease_ms)) {
-        status = couriers_hire(node, space->number, error);
+        status = msy_scheduler_hire(&node->couriers->scheduler, space->number, error);
         worker = status == MESHSYNC_OK ? couriers_find(node, space->number) : NULL;
         *serial = worker != NULL ? ++worker->asked : 0;
     }

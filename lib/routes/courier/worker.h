@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs the courier of each space that has a relay on a thread of its own, so that a slow relay
- * delays no other space. The first seven functions are those of node/courier_hooks.h. */
+/* Runs the courier of each space that has a relay, on a thread of courier/scheduler.h. The first
+ * seven functions are those of node/courier_hooks.h. */
 #ifndef MSY_COURIER_WORKER_H
 #define MSY_COURIER_WORKER_H
 

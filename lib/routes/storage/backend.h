@@ -3,14 +3,13 @@
 #ifndef MSY_STORAGE_BACKEND_H
 #define MSY_STORAGE_BACKEND_H
 
+#include "courier/scheduler.h"
 #include "storage/storage.h"
 
 struct msy_storages {
-    pthread_mutex_t lock; /* Guards the lists, and their items. */
-    pthread_cond_t changed;
+    pthread_mutex_t lock; /* Guards the backends. */
     struct storage_backend *backends;
-    struct storage_visitor *visitors; /* See background.c. */
-    _Atomic bool is_started, has_visitors;
+    struct msy_scheduler scheduler; /* See background.c. */
     /* The caller gave up on a visit or wait since the last commit, so closing does not wait. */
     _Atomic bool is_abandoned;
 };

@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements node/storage_hooks.h: the visits that a node makes by itself. */
-#include <time.h>
-
 #include "api/check_arguments.h"
 #include "base/interrupt.h"
 #include "files/all_references.h"
@@ -16,28 +14,9 @@ enum { VISITOR_PAUSE_MS_MIN = 1000, VISITOR_PAUSE_MS_MAX = 30000 };
 
 /* The thread of one space. It ends when the node closes. */
 struct storage_visitor {
-    struct storage_visitor *next;
-    meshsync_node *node;
-    uint32_t space;
-    pthread_t thread;
-    bool is_woken;
+    struct msy_route_thread base;
     _Atomic uint64_t successes; /* Number of visits without a failure. */
 };
-
-/* Returns true if a commit has ended the wait. */
-static bool visitor_wait(struct storage_visitor *visitor, uint64_t until_ms)
-{
-    struct msy_storages *all = visitor->node->storages;
-    const struct timespec until = msy_clock_timespec(until_ms);
-    (void)pthread_mutex_lock(&all->lock);
-    for (int failure = 0; failure == 0 && !visitor->is_woken && atomic_load(&all->is_started);) {
-        failure = pthread_cond_timedwait(&all->changed, &all->lock, &until);
-    }
-    const bool is_woken = visitor->is_woken;
-    visitor->is_woken = false;
-    (void)pthread_mutex_unlock(&all->lock);
-    return is_woken;
-}
 
 /* Returns E_END if this node has nothing to upload. */
 static meshsync_status visitor_find_unsent(struct msy_storage *storage, meshsync_error *error)
@@ -64,10 +43,11 @@ static meshsync_status visitor_visit(const struct storage_visitor *visitor, bool
 {
     meshsync_space *space = NULL;
     struct msy_storage *storage = NULL;
-    if (msy_network_metered(visitor->node->network) != MESHSYNC_METERED_NOT) {
+    if (msy_network_metered(visitor->base.node->network) != MESHSYNC_METERED_NOT) {
         return MESHSYNC_E_END;
     }
-    meshsync_status status = msy_spaces_by_number(visitor->node, visitor->space, &space, error);
+    meshsync_status status =
+        msy_spaces_by_number(visitor->base.node, visitor->base.space, &space, error);
     status = status == MESHSYNC_OK ? msy_storage_open(space, NULL, &storage, error) : status;
     if (storage == NULL) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
@@ -80,18 +60,18 @@ static meshsync_status visitor_visit(const struct storage_visitor *visitor, bool
     return status;
 }
 
-static void *visitor_run(void *user)
+static meshsync_status visitor_serve(struct msy_route_thread *thread)
 {
-    struct storage_visitor *visitor = user;
-    meshsync_node *node = visitor->node;
+    struct storage_visitor *visitor = (struct storage_visitor *)thread;
+    meshsync_node *node = visitor->base.node;
     meshsync_status last = MESHSYNC_OK;
     uint64_t pause_ms = VISITOR_PAUSE_MS_MIN, due_ms = 0;
     do {
         meshsync_error error = {.status = MESHSYNC_OK};
         bool has_news = false;
-        const bool is_due = !visitor_wait(visitor, due_ms) || msy_clock_mono_ms() >= due_ms;
+        const bool is_due = !msy_route_wait(thread, due_ms) || msy_clock_mono_ms() >= due_ms;
         const meshsync_status status =
-            atomic_load(&node->storages->is_started) && (is_due || last == MESHSYNC_OK)
+            atomic_load(&node->storages->scheduler.started) && (is_due || last == MESHSYNC_OK)
                 ? visitor_visit(visitor, is_due, &has_news, &error)
                 : MESHSYNC_E_END;
         atomic_fetch_add(&visitor->successes, status == MESHSYNC_OK ? 1 : 0);
@@ -102,89 +82,35 @@ static void *visitor_run(void *user)
             due_ms = msy_clock_mono_ms() + pause_ms;
         }
         if (status != MESHSYNC_E_END && status != last && !msy_progress_closing(&node->progress)) {
-            const struct msy_log_ids ids = {.space = msy_node_space_id(node, visitor->space)};
+            const struct msy_log_ids ids = {.space = msy_node_space_id(node, visitor->base.space)};
             msy_log_about(&node->log, status == MESHSYNC_OK ? MSY_LOG_INFO : MSY_LOG_WARN,
                           "storage", &ids, "%s",
                           status == MESHSYNC_OK ? "syncing through the storage" : error.message);
             last = status;
         }
-    } while (atomic_load(&node->storages->is_started) &&
+    } while (atomic_load(&node->storages->scheduler.started) &&
              msy_progress_sleep(&node->progress, VISITOR_PAUSE_MS_MIN));
-    return NULL;
+    return MESHSYNC_OK;
 }
 
-static void visitors_hire(meshsync_node *node, uint32_t space)
-{
-    struct msy_storages *all = node->storages;
-    meshsync_error error = {.message = "out of memory"};
-    bool has_failed = false;
-    (void)pthread_mutex_lock(&all->lock);
-    struct storage_visitor *visitor = all->visitors;
-    while (visitor != NULL && visitor->space != space) {
-        visitor = visitor->next;
-    }
-    if (visitor == NULL && atomic_load(&all->is_started)) {
-        visitor = msy_new(&node->alloc, sizeof *visitor);
-        if (visitor != NULL) {
-            *visitor =
-                (struct storage_visitor){.next = all->visitors, .node = node, .space = space};
-        }
-        has_failed =
-            visitor == NULL || msy_thread_start(&visitor->thread, "meshsync-visit", false,
-                                                visitor_run, visitor, &error) != MESHSYNC_OK;
-        all->visitors = has_failed ? all->visitors : visitor;
-        atomic_store(&all->has_visitors, true);
-    }
-    (void)pthread_mutex_unlock(&all->lock);
-    if (has_failed) {
-        msy_free(&node->alloc, visitor, sizeof *visitor);
-        msy_log_write(&node->log, MSY_LOG_ERROR, "storage", "cannot start the visits: %s",
-                      error.message);
-    }
-}
-
-/* Starts a thread for the space, or for each space if it is 0, that may have a storage. */
-static void visitors_scan(meshsync_node *node, uint32_t space)
-{
-    struct msy_space_row_descriptor row;
-    struct msy_store_txn *txn = NULL;
-    if (msy_node_begin_read(node, &txn, NULL) != MESHSYNC_OK) {
-        return;
-    }
-    for (uint32_t at = space;
-         space != 0 || msy_history_next_space(txn, &at, &row) == MESHSYNC_OK;) {
-        uint32_t first = 0;
-        if (msy_space_first(txn, at, &first) == MESHSYNC_OK &&
-            msy_storage_mentioned(&node->alloc, txn, first)) {
-            visitors_hire(node, first);
-        }
-        if (space != 0) {
-            break;
-        }
-    }
-    msy_wipe(&row, sizeof row);
-    msy_node_end_read(txn);
-}
+static const struct msy_route_kind visitors_kind = {.name = "storage",
+                                                    .thread_name = "meshsync-visit",
+                                                    .thread_bytes = sizeof(struct storage_visitor),
+                                                    .is_mentioned = msy_storage_mentioned,
+                                                    .serve = visitor_serve};
 
 static void visitors_changed(meshsync_node *node, const struct msy_replica_effects *effects)
 {
     struct msy_storages *all = node->storages;
-    bool wakes = false;
-    for (uint32_t i = 0; all != NULL && atomic_load(&all->is_started) && i < effects->count; i++) {
-        const struct msy_replica_effect *effect = &effects->items[i];
-        if (effect->type == MSY_REPLICA_SPACES) {
-            visitors_scan(node, effect->space != 0 ? effect->space : (uint32_t)effect->lsn_first);
-        }
-        wakes = wakes || effect->type == MSY_REPLICA_COMMITTED;
+    if (all == NULL) {
+        return;
     }
-    if (wakes && atomic_load(&all->has_visitors)) {
-        atomic_store(&all->is_abandoned, false);
-        (void)pthread_mutex_lock(&all->lock);
-        for (struct storage_visitor *at = all->visitors; at != NULL; at = at->next) {
-            at->is_woken = true;
+    msy_scheduler_changed(&all->scheduler, effects);
+    for (uint32_t i = 0; atomic_load(&all->is_abandoned) && i < effects->count; i++) {
+        if (effects->items[i].type == MSY_REPLICA_COMMITTED &&
+            atomic_load(&all->scheduler.running) > 0) {
+            atomic_store(&all->is_abandoned, false);
         }
-        (void)pthread_cond_broadcast(&all->changed);
-        (void)pthread_mutex_unlock(&all->lock);
     }
 }
 
@@ -194,7 +120,7 @@ static meshsync_status visitors_init(meshsync_node *node, meshsync_error *error)
     if (all != NULL) {
         *all = (struct msy_storages){.lock = PTHREAD_MUTEX_INITIALIZER};
     }
-    if (all == NULL || msy_cond_init(&all->changed) != MESHSYNC_OK) {
+    if (all == NULL || msy_scheduler_init(&all->scheduler, node, &visitors_kind) != MESHSYNC_OK) {
         msy_free(&node->alloc, all, sizeof *all);
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
@@ -204,28 +130,17 @@ static meshsync_status visitors_init(meshsync_node *node, meshsync_error *error)
 
 static void visitors_start(meshsync_node *node)
 {
-    atomic_store(&node->storages->is_started, node->client == NULL && node->simulation == NULL);
-    visitors_scan(node, 0);
+    if (node->client == NULL && node->simulation == NULL) {
+        msy_scheduler_start(&node->storages->scheduler);
+    }
 }
 
 static void visitors_stop(meshsync_node *node)
 {
-    struct msy_storages *all = node->storages;
-    if (all == NULL) {
-        return;
-    }
-    (void)pthread_mutex_lock(&all->lock);
-    struct storage_visitor *list = all->visitors;
-    all->visitors = NULL;
-    atomic_store(&all->is_started, false);
-    (void)pthread_cond_broadcast(&all->changed);
-    (void)pthread_mutex_unlock(&all->lock);
-    msy_backends_cancel(node);
-    while (list != NULL) {
-        struct storage_visitor *visitor = list;
-        list = visitor->next;
-        (void)pthread_join(visitor->thread, NULL);
-        msy_free(&node->alloc, visitor, sizeof *visitor);
+    if (node->storages != NULL) {
+        msy_scheduler_cancel(&node->storages->scheduler);
+        msy_backends_cancel(node);
+        msy_scheduler_join(&node->storages->scheduler);
     }
 }
 
@@ -233,7 +148,7 @@ static void visitors_fini(meshsync_node *node)
 {
     if (node->storages != NULL) {
         msy_backends_free(node);
-        (void)pthread_cond_destroy(&node->storages->changed);
+        msy_scheduler_fini(&node->storages->scheduler);
         (void)pthread_mutex_destroy(&node->storages->lock);
         msy_free(&node->alloc, node->storages, sizeof *node->storages);
     }
@@ -246,13 +161,12 @@ enum { VISITOR_CLOSE_MS = 20000, VISITOR_POLL_MS = 50 };
 
 static uint64_t visitors_successes(const meshsync_space *space)
 {
-    struct msy_storages *all = space->node->storages;
-    uint64_t count = 0;
-    (void)pthread_mutex_lock(&all->lock);
-    for (struct storage_visitor *at = all->visitors; at != NULL; at = at->next) {
-        count += at->space == space->number ? atomic_load(&at->successes) : 0;
-    }
-    (void)pthread_mutex_unlock(&all->lock);
+    struct msy_scheduler *scheduler = &space->node->storages->scheduler;
+    (void)pthread_mutex_lock(&scheduler->lock);
+    struct storage_visitor *visitor =
+        (struct storage_visitor *)msy_scheduler_find(scheduler, space->number);
+    const uint64_t count = visitor != NULL ? atomic_load(&visitor->successes) : 0;
+    (void)pthread_mutex_unlock(&scheduler->lock);
     return count;
 }
 
@@ -264,7 +178,7 @@ static meshsync_status visitors_check_sent(meshsync_space *space, meshsync_error
     meshsync_status status = msy_storage_new(space, NULL, &storage, why);
     if (storage != NULL && (status = visitor_find_unsent(storage, why)) == MESHSYNC_OK) {
         msy_storage_get_outcome(storage, &outcome);
-        status = !atomic_load(&space->node->storages->is_started) ||
+        status = !atomic_load(&space->node->storages->scheduler.started) ||
                          msy_network_metered(space->node->network) != MESHSYNC_METERED_NOT
                      ? msy_fail(why, MESHSYNC_E_STATE,
                                 "only a started, unmetered owner uploads by itself")
@@ -341,7 +255,7 @@ meshsync_status meshsync_storage_wait(meshsync_node *node, uint64_t timeout_ms,
 static meshsync_status visitors_finish(meshsync_node *node, meshsync_error *error)
 {
     struct msy_storages *all = node->storages;
-    return all != NULL && atomic_load(&all->has_visitors)
+    return all != NULL && atomic_load(&all->scheduler.running) > 0
                ? visitors_await(node, atomic_load(&all->is_abandoned) ? 0 : VISITOR_CLOSE_MS, error)
                : MESHSYNC_OK;
 }
