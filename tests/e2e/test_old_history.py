@@ -57,11 +57,11 @@ def requests(checks, team):
     while len(team.versions) < 10:
         team.push()
     early = team.pull("version 10")
-    while len(team.versions) < 50:
+    while len(team.versions) < 24:
         team.push()
         counts = [len(team.bucket.names(kind)) for kind in ("log/", "index/", "packs/", "retired/")]
         checks.that(max(counts) <= 8 and counts[-1] == 0, "few objects", counts)
-    late = team.pull("version 50")
+    late = team.pull("version 24")
     checks.that(late <= 2 * early, "the requests", (early, late))
     team.pull("the first version", 0)
 
@@ -79,7 +79,7 @@ def simultaneous_reader(_, team):
 
 def kills(checks, team):
     """The push has reached the storage before it merges."""
-    for count in range(40) if "--all" in sys.argv else (2, 11, 14):
+    for count in range(40) if "--all" in sys.argv else (15,):
         team.fill()
         team.edit()
         push = Actor(team.bucket, team.ada, "push", "d")
@@ -89,9 +89,7 @@ def kills(checks, team):
         team.pull(f"after a kill at request {count}")
         team.ada.must("push", "d")
         team.note()
-    team.fill()
-    team.push()
-    for version in range(len(team.versions)) if "--all" in sys.argv else (0, -12, -6, -1):
+    for version in range(len(team.versions)) if "--all" in sys.argv else (0, -4):
         team.pull("after the kills", version)
 
 

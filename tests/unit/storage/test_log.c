@@ -296,10 +296,12 @@ static void a_large_envelope_has_parts(void **state)
 static void objects_stay_few_with_many_recipients(void **state)
 {
     (void)state;
+    team.at[0].cannot_delete = true; /* Otherwise a merge would replace some objects earlier. */
     for (int i = 0; i < 270; i++) {
         team.at[0].requests_left = i < 245 ? 0 : -1;
         invite(0, (meshsync_invite){.uses = 0});
     }
+    team.at[0].cannot_delete = false;
     API_OK(team_sync(0, MESHSYNC_STORAGE_COMPACT, &error));
     assert_int_equal(shelf_count("keys/"), 2);
     JOIN(1, ticket);
