@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Simultaneous pushes, compactions and prunes, each killed at any request, lose no confirmed
+"""Simultaneous pushes, tags, compactions and prunes, each killed at any request, lose no confirmed
 version. `--all` pauses and kills each command at every request, and `--seeds A B` mixes them."""
 
 import itertools
+import json
 import random
+import re
 import shutil
 import sys
 
@@ -22,6 +24,9 @@ class Team:
         self.ada.write("d/first", "1")
         self.ada.must("push", "d", "--to", URL)
         self.ticket = self.ada.share("d", "--write")
+        self.job = bucket.machine("job")
+        self.job.env["MESHNODE_KEY"] = json.loads(
+            self.ada.must("share", "d", "--read-key", "ci", "--json").out)["key"]
         for member in self.bob, self.cy, self.dan, self.reader:
             member.must("clone", self.ticket, "d")
 
@@ -43,8 +48,9 @@ class Team:
         member = member or self.bob
         tag = f"{member.home.name}{self.round}"
         files = self.fill(member, "reused", member.home.name)
-        self.due[tag] = Actor(self.bucket, member, "push", "d", "--detach", "--tag", tag), files
-        return self.due[tag][0]
+        actor = Actor(self.bucket, member, "push", "d", "--detach", "--tag", tag)
+        self.due[tag] = (member, actor), files
+        return actor
 
     def prune(self, member=None):
         return Actor(self.bucket, member or self.ada, *PRUNE)
@@ -56,8 +62,10 @@ class Team:
         for actor in actors:
             actor.run()
             self.checks.that(actor.code in (0, -9), f"{what}: {actor.words}", actor.errors)
-        versions = {tag: files for tag, (actor, files) in self.due.items()
-                    if not actor or actor.code == 0}
+        for member, actor in (pusher for pusher, _ in self.due.values() if pusher):
+            if actor.code != 0:  # Its tag may exist, and a prune may have deleted the files.
+                member.must(*actor.words)
+        versions = {tag: files for tag, (_, files) in self.due.items()}
         self.confirmed |= versions
         self.read(self.reader, versions, what)
 
@@ -67,6 +75,40 @@ class Team:
             answer = member.run("pull", "d", "--at", tag, "--force")
             self.checks.that(answer.code == 0 and member.tree("d") == files, f"{what}: {tag}",
                              answer)
+
+    def begin_old(self):
+        """Gives Dan a working copy of a version that the next prune deletes."""
+        self.round += 1
+        self.due, self.tag = {}, f"old{self.round}"
+        self.old_files = self.fill(self.ada, "weights", "labels")
+        self.ada.must("push", "d", "--force")
+        self.dan.must("pull", "d", "--at", "main", "--force")
+        self.old_pin = self.dan.text("d.mesh")
+        self.old = re.search(r"version: (\S+)", self.old_pin)[1]
+        self.fill(self.ada, "newer")
+        self.ada.must("push", "d")
+
+    def tagger(self, option="--at"):
+        return Actor(self.bucket, self.dan, "tag", "d", self.tag, option, self.old)
+
+    def end_old(self, what, tagger, *others, fails=None):
+        """A job gets the version if the tagger succeeded, or else after Dan's next push."""
+        self.end(what, *others)
+        tagger.run()
+        if fails is not None:
+            self.checks.equal(tagger.code != 0, fails, f"{what}: {tagger.errors}")
+        if tagger.code != 0:
+            self.checks.that(tagger.code == -9 or f'"{self.tag}"' in tagger.errors, what,
+                             tagger.errors)
+            if self.tag not in self.dan.must("tag", "d").out:
+                return
+            self.dan.must("push", "d", "--detach")
+        self.read_old(what)
+
+    def read_old(self, what):
+        self.job.write("d.mesh", self.old_pin)
+        self.read(self.job, {self.tag: self.old_files}, what)
+        self.confirmed[self.tag] = self.old_files
 
     def finish(self):
         self.ada.must(*PRUNE)
@@ -92,6 +134,76 @@ def known_races(team):
     prune, push = team.prune(), team.push()
     assert push.run(until="PUT index/") and prune.run(until="DELETE packs/")
     team.end("the push obeys markers", push, prune)
+
+
+def tag_races(team):
+    for option in "--at", "--as":
+        team.begin_old()
+        prune, tagger = team.prune(), team.tagger(option)
+        assert prune.run(until="PUT log/")
+        tagger.run()
+        team.end_old(f"a tag {option} keeps its version", tagger, prune, fails=False)
+
+    team.begin_old()
+    prune, tagger = team.prune(), team.tagger()
+    assert tagger.run(until="PUT log/") and prune.run(until="DELETE packs/")
+    tagger.run()
+    team.end_old("the tagger obeys markers", tagger, prune, fails=False)
+
+    team.begin_old()
+    prune, tagger = team.prune(), team.tagger()
+    assert tagger.run(until="PUT log/")
+    team.end_old("the tagger misses the packs", tagger, prune, fails=True)
+
+
+def offline_tags(team):
+    checks, dan = team.checks, team.dan
+    team.begin_old()
+    dan.write("d/labels", "edited")
+    dan.must("push", "d", "--offline", "--detach", "--tag", team.tag)
+    team.old_pin, team.old_files = dan.text("d.mesh"), dan.tree("d")
+    dan.write("d/weights", "trained")
+    team.ada.must(*PRUNE)
+    team.ada.must("space", "compact", "d")
+    team.ada.must("storage", "compact", "d")
+    push = "push", "d", "--detach"
+    for words in push, ("storage", "sync", "d"), ("sync",), push:
+        answer = dan.run(*words)
+        checks.that(answer.code != 0 and f'"{team.tag}"' in answer.err and "weights" in answer.err,
+                    f"{words} names the tag and its lost file", answer)
+    dan.write("d/weights", team.old_files["weights"])
+    dan.must("pull", "d", "--at", "main", "--force")
+    team.read_old("a pull saves a tagged file before it replaces it")
+
+    team.begin_old()
+    dan.must("push", "d", "--offline", "--detach", "--tag", team.tag)
+    team.fill(dan, "other")
+    team.ada.must(*PRUNE)
+    checks.that(dan.run("push", "d", "--detach").code != 0, "a tag whose files are nowhere")
+    dan.must("tag", "d", team.tag, "--delete")
+    checks.that(team.old in dan.must("push", "d", "--detach").err, "a nameless version is noted")
+    checks.that(team.old not in dan.must("push", "d", "--detach").err, "but only once")
+
+
+def tag_at_every_request(team):
+    for pauses_tagger, kills in itertools.product((False, True), repeat=2):
+        for count in itertools.count(1):
+            team.begin_old()
+            prune, tagger = team.prune(), team.tagger()
+            paused, other = (tagger, prune) if pauses_tagger else (prune, tagger)
+            is_running = paused.run(count)
+            if kills:
+                paused.kill()
+            other.run()
+            what = f"{paused.words[0]} stops after {count} requests"
+            if "no tag was made" in tagger.errors:
+                team.end(what, prune)
+            else:
+                team.end_old(what, tagger, prune)
+            if kills:
+                team.end(f"{what}, and is repeated", team.prune())
+            if not is_running:
+                break
 
 
 def every_request(team):
@@ -127,7 +239,9 @@ def mixed(team, seed):
 def test(checks):
     with Place("races") as place, Bucket(place) as bucket:
         team = Team(checks, bucket)
-        (every_request if "--all" in sys.argv else known_races)(team)
+        for scene in ((tag_at_every_request, every_request) if "--all" in sys.argv
+                      else (known_races, tag_races, offline_tags)):
+            scene(team)
         for seed in range(*map(int, sys.argv[-2:])) if "--seeds" in sys.argv else range(3):
             mixed(team, seed)
         team.finish()

@@ -167,14 +167,20 @@ def erasure_after_compaction(scene, checks):
     erasure_beside_an_offline_tag(scene, checks, compacts=True)
 
 
+def tag_beside_a_compaction(a, b):
+    """Leaves the data of the tag v1 only on b."""
+    do(a, "space", "compact", "s")
+    do(b, "tag", "s", "v1")
+    do(a, "storage", "compact", "s")
+
+
 def erasure_before_the_data_of_a_tag(scene, checks):
     disk, a, b = begin(scene)
     old = put_file(scene, a, "k")
     put_file(scene, a, "gone")
     sync(a, b)
     do(a, "put", "s", "c", "k", "replaced")
-    do(a, "space", "compact", "s")
-    do(b, "tag", "s", "v1")
+    tag_beside_a_compaction(a, b)
     new = put_file(scene, b, "new")
     sync(b)
     answer = a.run("erase", "s", "c", "gone")
@@ -192,7 +198,7 @@ def erasure_before_the_data_of_a_tag(scene, checks):
     checks.that(answer.out.strip() == old, "the tag's file has not", answer.err)
 
 
-def erasure_beside_a_lost_tag(scene, checks):
+def tag_of_a_revoked_creator(scene, checks):
     _, a, b = begin(scene)
     for key in "k", "gone":
         do(a, "put", "s", "c", key, "old")
@@ -200,8 +206,26 @@ def erasure_beside_a_lost_tag(scene, checks):
     do(a, "put", "s", "c", "k", "replaced")
     do(a, "space", "compact", "s")
     do(b, "tag", "s", "v1")
+    sync(b)
+    do(a, "access", "revoke", "s", id_of(b))
+    checks.equal(do(a, "sync")["more"], False, "the log has the tag's data")
+    checks.equal(a.run("get", "s", "c", "k", "--at", "v1").out.strip(), "old", "it is readable")
+    checks.equal(a.run("erase", "s", "c", "gone").code, 0, "an erasure can search it")
+    scene.healthy(a)
+
+
+def erasure_beside_a_lost_tag(scene, checks):
+    _, a, b = begin(scene)
+    for key in "k", "gone":
+        do(a, "put", "s", "c", key, "old")
+    sync(a, b)
+    do(a, "put", "s", "c", "k", "replaced")
+    tag_beside_a_compaction(a, b)
     sync(b, a)
     do(a, "access", "revoke", "s", id_of(b))
+    answer = a.run("sync")
+    checks.that(answer.code != 0 and '"v1"' in answer.err, "a sync names the tag", answer)
+    scene.finds(a, "storage-failed", says="v1")
     answer = a.run("erase", "s", "c", "gone")
     checks.that(answer.code != 0 and '"v1"' in answer.err and "delete the tag" in answer.err,
                 "the cause and the remedy", answer)
@@ -514,7 +538,8 @@ def test(checks):
                live_share, labelled, erasure_beside_an_offline_tag, erasure_on_nfs, recovery,
                erasure_after_compaction, labelled_recovery, encrypted, tags_after_acknowledging,
                erasure_on_the_nfs_server, pruning_on_the_nfs_server, lost_packs, wanted_files,
-               tag_of_a_swept_file, erasure_before_the_data_of_a_tag, erasure_beside_a_lost_tag)
+               tag_of_a_swept_file, erasure_before_the_data_of_a_tag, erasure_beside_a_lost_tag,
+               tag_of_a_revoked_creator)
 
 
 if __name__ == "__main__":

@@ -232,6 +232,7 @@ BANNED_IN_CORE = {
 MAY_CALL = {
     "lib/foundation/bucket/program.c": ("getenv",),
     "lib/directories/workcopy/key_node.c": ("getenv",),
+    "lib/routes/storage/log_tags.c": ("getenv",),
     "lib/runtime/api/options.c": ("getenv",),
     "lib/directories/workcopy/place.c": ("getenv",),
     "lib/directories/folder/secrets.c": ("getenv",),

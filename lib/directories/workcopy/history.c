@@ -2,6 +2,7 @@
 /* Lists and prunes the versions of a path. */
 #include <stdlib.h>
 
+#include "api/check_arguments.h"
 #include "api/tag_publish.h"
 #include "base/dynamic_array.h"
 #include "workcopy/remote.h"
@@ -21,6 +22,7 @@ struct history_rows {
 struct history {
     struct msy_wc_call *call;
     struct msy_wc_heads heads;
+    uint64_t seen_lsn; /* The end of the log before the tags were read. */
     struct msy_wc_version version;
     struct history_rows versions; /* Newest first. */
     struct history_rows names;    /* The other tags and aliases, in order of their digests. */
@@ -78,10 +80,24 @@ static meshsync_status history_add(struct history *history, const struct msy_wc_
     return msy_wc_tick(call);
 }
 
+static meshsync_status history_note_end(struct history *history)
+{
+    struct msy_wc_call *call = history->call;
+    meshsync_space *space = NULL;
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_check_space(call->space, &space, call->error);
+    status = status == MESHSYNC_OK ? msy_node_begin_read(space->node, &txn, call->error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_history_last_lsn(txn, &history->seen_lsn);
+        msy_node_end_read(txn);
+    }
+    return status;
+}
+
 static meshsync_status history_read(struct history *history)
 {
     struct msy_wc_tag tag = {.name = ""};
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = history_note_end(history);
     while (status == MESHSYNC_OK &&
            (status = msy_wc_tag_get(history->call, tag.name, MSY_WC_NEXT, &tag)) == MESHSYNC_OK) {
         status = history_add(history, &tag);
@@ -103,7 +119,8 @@ static bool history_find_names(const struct history *history, const struct histo
                           history_by_digest, first);
 }
 
-static meshsync_status history_report(struct history *history)
+/* After `has_pruned`, it omits the versions that a simultaneous tag has saved. */
+static meshsync_status history_report(struct history *history, bool has_pruned)
 {
     const struct history_rows *names = &history->names;
     struct msy_wc_version *version = &history->version;
@@ -112,6 +129,9 @@ static meshsync_status history_report(struct history *history)
         const meshsync_status status = msy_wc_version_get(history->call, row->tag.name, version);
         if (status != MESHSYNC_OK) {
             return status;
+        }
+        if (has_pruned && !version->is_pruned) {
+            continue;
         }
         meshsync_workcopy_version *shown =
             msy_wc_report_version(history->call, version, &history->heads);
@@ -184,7 +204,8 @@ static meshsync_status history_delete(const struct history *history)
         ids[i] = history->versions.at[i].tag.name;
     }
     meshsync_status status =
-        count > 0 ? msy_tags_delete(call->space, ids, count, call->error) : MESHSYNC_OK;
+        count > 0 ? msy_tags_delete(call->space, ids, count, history->seen_lsn, call->error)
+                  : MESHSYNC_OK;
     msy_free(call->alloc, ids, (count + 1) * sizeof *ids);
     if (status == MESHSYNC_E_REFUSED) {
         return msy_fail(call->error, status,
@@ -218,13 +239,12 @@ static meshsync_status history_run(struct msy_wc_call *call, const void *argumen
     if (status == MESHSYNC_OK && call->node != NULL && msy_wc_may_be_behind(call)) {
         msy_wc_note(call, "no other machine was reached, so newer versions may exist");
     }
+    const bool deletes = request->prunes && !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_DRY_RUN);
     if (status == MESHSYNC_OK && request->prunes) {
         status = history_select(history, request->keep);
-        if (status == MESHSYNC_OK && !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_DRY_RUN)) {
-            status = history_delete(history);
-        }
+        status = status == MESHSYNC_OK && deletes ? history_delete(history) : status;
     }
-    status = status == MESHSYNC_OK ? history_report(history) : status;
+    status = status == MESHSYNC_OK ? history_report(history, deletes) : status;
     msy_free(call->alloc, history->versions.at, history->versions.cap * sizeof(struct history_row));
     msy_free(call->alloc, history->names.at, history->names.cap * sizeof(struct history_row));
     msy_free(call->alloc, history, sizeof *history);

@@ -14,8 +14,8 @@
 #include "fs/fs.h"
 #include "node/courier_hooks.h"
 #include "node/node.h"
+#include "storage/key_folder.h"
 #include "system/clock.h"
-#include "workcopy/key_folder.h"
 
 #define KEY_SEPARATORS " \t\r\n,"
 

@@ -11,8 +11,10 @@
 #include "fs/kernel.h"
 #include "secure/crypto.h"
 #include "storage/pack_format.h"
+#include "storage/pack_tags.h"
 #include "storage/packs.h"
 #include "storage/state.h"
+#include "workcopy/manifest.h"
 #include "workcopy/report.h"
 #include "workcopy/scan.h"
 
@@ -66,7 +68,10 @@ meshsync_status msy_wc_storage_read(struct msy_wc_call *call)
     for (int i = 0; status == MESHSYNC_E_BUSY && i < MSY_WC_MOVES_MAX; i++) {
         storage_end(storage);
         status = msy_storage_open(space, &options, &storage->session, call->error);
-        status = status == MESHSYNC_OK ? msy_storage_read(storage->session, call->error) : status;
+        if (status == MESHSYNC_OK) {
+            storage->session->state->is_workcopy = true;
+            status = msy_storage_read(storage->session, call->error);
+        }
     }
     /* A visit may repair a damaged log, by uploading the changes that it has lost. */
     if (status == MESHSYNC_E_STORE_CORRUPT && storage->session != NULL) {
@@ -118,12 +123,21 @@ static meshsync_status storage_publish(struct msy_wc_call *call)
                : msy_storage_write(call->storage.session, call->error);
 }
 
+static meshsync_status storage_confirm_tags(struct msy_wc_call *call, const char *confirmed,
+                                            meshsync_error *lack);
+
 meshsync_status msy_wc_storage_announce(struct msy_wc_call *call)
 {
+    meshsync_error lack = {.status = MESHSYNC_OK};
     if (call->storage.packs == NULL || !call->storage.session->may_write) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status = storage_publish(call);
+    /* The pull may be about to replace the last copy of a tagged file. */
+    meshsync_status status = storage_publish(call);
+    status = status == MESHSYNC_OK ? storage_confirm_tags(call, NULL, &lack) : status;
+    if (lack.status != MESHSYNC_OK) {
+        msy_wc_note(call, "%s", lack.message);
+    }
     if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
         return status;
     }
@@ -299,7 +313,8 @@ meshsync_status msy_wc_storage_begin_push(struct msy_wc_call *call, const char *
     msy_buf_init(&saved, call->alloc, 2 * sizeof stamp);
     const bool has_saved = !msy_wc_is_keeper(call) &&
                            msy_wc_read_file(call->record.dir_fd, STORAGE_STAMP_NAME, &saved) == 0;
-    const meshsync_status status = has_saved ? storage_stamp(call, base, stamp) : MESHSYNC_OK;
+    meshsync_status status = msy_packs_offer_tags(call->storage.packs);
+    status = status == MESHSYNC_OK && has_saved ? storage_stamp(call, base, stamp) : status;
     const bool is_same =
         has_saved && msy_bytes_equal(msy_buf_bytes(&saved), msy_bytes(stamp, sizeof stamp));
     msy_buf_fini(&saved);
@@ -348,6 +363,49 @@ meshsync_status msy_wc_storage_supply(struct msy_wc_call *call, const struct msy
         status = status == MESHSYNC_OK ? msy_wc_tick(call) : status;
     }
     return status == MESHSYNC_OK ? msy_packs_flush(packs) : status;
+}
+
+struct storage_restock {
+    struct msy_wc_call *call;
+    bool is_file;
+    char path[PATH_MAX];
+};
+
+static meshsync_status storage_restock_value(void *user, meshsync_bytes key,
+                                             const meshsync_entry *found)
+{
+    struct storage_restock *restock = user;
+    struct msy_wc_entry entry;
+    return msy_wc_entry_decode(key, &found->value, restock->path, &entry) &&
+                   !msy_packs_have(restock->call->storage.packs, &entry.root)
+               ? storage_supply_file(restock->call, restock->is_file, &entry)
+               : MESHSYNC_OK;
+}
+
+static meshsync_status storage_restock(void *user, const char *tag)
+{
+    struct msy_wc_call *call = user;
+    struct stat about;
+    if (fstatat(call->place.parent_fd, call->place.name, &about, 0) != 0) {
+        return MESHSYNC_OK;
+    }
+    struct storage_restock *restock = msy_new(call->alloc, sizeof *restock);
+    if (restock == NULL) {
+        return msy_wc_no_memory(call);
+    }
+    restock->call = call;
+    restock->is_file = !S_ISDIR(about.st_mode);
+    const meshsync_status status =
+        msy_wc_each_value(call, MSY_WC_FILES, tag, storage_restock_value, restock);
+    msy_free(call->alloc, restock, sizeof *restock);
+    return status;
+}
+
+static meshsync_status storage_confirm_tags(struct msy_wc_call *call, const char *confirmed,
+                                            meshsync_error *lack)
+{
+    const struct msy_tag_sources sources = {confirmed, storage_restock, call};
+    return msy_packs_confirm_tags(call->storage.packs, &sources, lack);
 }
 
 /* Runs after the envelope, and uploads again the files whose packs were retired meanwhile. A prune
@@ -407,6 +465,8 @@ meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
     struct msy_wc_storage *storage = &call->storage;
     struct msy_wc_listing recorded = {.count = 0};
     const struct msy_wc_listing *files = delivery->files;
+    const char *confirmed = NULL;
+    meshsync_error lack = {.status = MESHSYNC_OK};
     meshsync_status status = MESHSYNC_OK;
     if (files->count == 0) {
         bool is_exact = false;
@@ -418,9 +478,17 @@ meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
     status = status == MESHSYNC_OK ? storage_publish(call) : status;
     if (status == MESHSYNC_OK &&
         (call->report->created != 0 || delivery->has_backlog || storage->is_prepared)) {
-        status = storage_confirm(call, delivery->version->ref.name, files);
+        confirmed = delivery->version->ref.name;
+        status = storage_confirm(call, confirmed, files);
     }
     msy_wc_listing_fini(&recorded);
+    status = status == MESHSYNC_OK ? storage_confirm_tags(call, confirmed, &lack) : status;
+    if (status == MESHSYNC_OK && lack.status == MESHSYNC_E_STATE) {
+        return msy_fail_from(call->error, lack.status, &lack, "%s", lack.message);
+    }
+    if (lack.status == MESHSYNC_E_FORGOTTEN) {
+        msy_wc_note(call, "%s", lack.message);
+    }
     if (status == MESHSYNC_OK && msy_packs_uploaded_bytes(storage->packs) > 0) {
         status = storage_merge(call);
     }

@@ -266,20 +266,11 @@ static meshsync_status tags_submit(const struct msy_bundle *bundle, const meshsy
                : msy_fail_from(bundle->error, status, &answer.error, "%s", answer.error.message);
 }
 
-meshsync_status msy_bundle_apply_tag(struct msy_bundle *bundle, const meshsync_space *space,
-                                     meshsync_bytes content)
+static meshsync_status tags_apply_page(const struct msy_bundle *bundle, const meshsync_space *space,
+                                       struct msy_tag_page page)
 {
-    struct msy_tag_page page;
-    uint32_t channel = 0;
     bool wanted = false;
     bool receiving = false;
-    if (!msy_message_get_tag(content, &channel, &page) || page.type > MSY_PAGE_LAST ||
-        page.base == MSY_BASE_OWN) {
-        return msy_bundle_malformed(bundle);
-    }
-    if (space == NULL || page.type == MSY_PAGE_REQUEST) {
-        return MESHSYNC_OK;
-    }
     meshsync_status status = tags_settle(bundle, space, page.tag, &wanted, &receiving);
     if (status == MESHSYNC_OK && wanted && receiving && page.after.len == 0) {
         /* A page of another download makes the replica drop the unfinished one. */
@@ -294,4 +285,48 @@ meshsync_status msy_bundle_apply_tag(struct msy_bundle *bundle, const meshsync_s
     return status == MESHSYNC_OK && wanted && page.type == MSY_PAGE_LAST
                ? tags_settle(bundle, space, page.tag, &wanted, &receiving)
                : status;
+}
+
+meshsync_status msy_bundle_apply_tag(struct msy_bundle *bundle, const meshsync_space *space,
+                                     meshsync_bytes content)
+{
+    struct msy_tag_page page;
+    uint32_t channel = 0;
+    if (!msy_message_get_tag(content, &channel, &page) || page.type > MSY_PAGE_LAST ||
+        page.base == MSY_BASE_OWN) {
+        return msy_bundle_malformed(bundle);
+    }
+    return space == NULL || page.type == MSY_PAGE_REQUEST ? MESHSYNC_OK
+                                                          : tags_apply_page(bundle, space, page);
+}
+
+meshsync_status msy_bundle_copy_tag(struct msy_bundle *bundle, const meshsync_space *from,
+                                    const meshsync_space *to, const uint8_t *id)
+{
+    uint8_t after[MSY_TAG_POSITION_BYTES_MAX];
+    struct msy_tag_page page = {.type = MSY_PAGE_MORE, .base = MSY_BASE_NONE};
+    struct msy_buf rows;
+    bool wanted = false;
+    bool receiving = false;
+    memcpy(page.tag, id, sizeof page.tag);
+    msy_buf_init(&rows, bundle->alloc, MSY_ITEM_BYTES_MAX + 2 * TAGS_PAGE_BYTES);
+    meshsync_status status = tags_settle(bundle, from, id, &wanted, &receiving);
+    while (status == MESHSYNC_OK && page.type == MSY_PAGE_MORE) {
+        struct msy_store_txn *txn = NULL;
+        if ((status = msy_node_begin_read(from->node, &txn, bundle->error)) != MESHSYNC_OK) {
+            break;
+        }
+        status = msy_tag_serve(txn, msy_space_in(txn, from->number), &page, TAGS_PAGE_BYTES, &rows);
+        msy_node_end_read(txn);
+        if (status != MESHSYNC_OK) {
+            status = tags_fail(bundle, status);
+        } else if (page.type <= MSY_PAGE_LAST) {
+            status = tags_apply_page(bundle, to, page);
+        }
+        if (status == MESHSYNC_OK && page.next.len > 0) {
+            page.after = msy_bytes(memcpy(after, page.next.data, page.next.len), page.next.len);
+        }
+    }
+    msy_buf_fini(&rows);
+    return status;
 }

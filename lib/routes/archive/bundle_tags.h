@@ -18,6 +18,9 @@ meshsync_status msy_bundle_put_tags(struct msy_bundle *bundle, struct msy_store_
 /* Handles the content of a TAG message. If `space` is NULL, only checks it. */
 meshsync_status msy_bundle_apply_tag(struct msy_bundle *bundle, const meshsync_space *space,
                                      meshsync_bytes content);
+/* Gives a space the data of a tag that it wants, if a copy of it on another node can read that. */
+meshsync_status msy_bundle_copy_tag(struct msy_bundle *bundle, const meshsync_space *from,
+                                    const meshsync_space *to, const uint8_t *id);
 
 struct msy_tag;
 /* Sets *lacks if `theirs` does not cover the changes of a tag. */

@@ -12,6 +12,7 @@
 #include "storage/evacuate.h"
 #include "storage/key_rules.h"
 #include "storage/log_read.h"
+#include "storage/log_tags.h"
 #include "storage/marker.h"
 #include "storage/session.h"
 
@@ -427,6 +428,9 @@ static meshsync_status api_describe(struct msy_storage *storage, meshsync_storag
         msy_storage_erasure_state(storage, &pending, info->erasure_awaits, error);
     info->erasure_pending = pending;
     status = status == MESHSYNC_OK ? msy_relay_view_open(&state->view, error) : status;
+    if (status == MESHSYNC_OK) {
+        msy_storage_describe_tags(storage, info);
+    }
     return status == MESHSYNC_OK ? msy_relay_view_unsent(&state->view, &state->ledger.held.news,
                                                          &info->unsent_changes)
                                  : status;

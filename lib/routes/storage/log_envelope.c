@@ -190,6 +190,9 @@ static meshsync_status take_rest(struct msy_log_reader *reader, struct msy_log_r
     const bool has_values =
         status == MESHSYNC_OK &&
         msy_unproven_check(view->log.txn, storage->space->id, UINT64_MAX) == MESHSYNC_OK;
+    /* A tag that the replica is still trying to compute may need the data in this envelope. */
+    const bool awaits_tags =
+        status == MESHSYNC_OK && msy_tag_any_awaited(view->log.txn, view->log.space);
     msy_relay_view_close(view);
     if (status != MESHSYNC_OK || reader->known->name.is_head == 0 || !has_base) {
         reading->result = reader->known->name.is_head != 0 ? MSY_TAKE_BASELESS
@@ -199,7 +202,7 @@ static meshsync_status take_rest(struct msy_log_reader *reader, struct msy_log_r
     }
     const uint64_t size = take_size(reader->known);
     const bool skips = has_news && has_values && (note->seals == view->seals || note->seals == 0) &&
-                       view->tags.len == 0 && (note->erasures == 0 || trusts);
+                       view->tags.len == 0 && !awaits_tags && (note->erasures == 0 || trusts);
     /* A changed size shows damage without a download. */
     if (!skips || msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) ||
         size <= TAKE_FIRST_BYTES || size != msy_get_be64(reader->known->bytes) ||

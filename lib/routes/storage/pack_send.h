@@ -22,7 +22,9 @@ enum msy_packs_mark {
     MSY_PACKS_RETIRED_MS,
     MSY_PACKS_STAMP, /* These three belong to MSY_PACKS_SENT. See msy_packs_stamp(). */
     MSY_PACKS_COUNT,
-    MSY_PACKS_LOST, /* The number of contents that were neither there nor here. */
+    MSY_PACKS_LOST,       /* The number of contents that were neither there nor here. */
+    MSY_PACKS_TAGS_LSN,   /* This device's tags up to here are confirmed (pack_tags.h). */
+    MSY_PACKS_TAGS_SEALS, /* The snapshots that precede its later tags. */
     MSY_PACKS_MARKS
 };
 meshsync_status msy_packs_mark_get(struct msy_packs *packs, enum msy_packs_mark mark,

@@ -10,6 +10,7 @@
 #include "storage/key_rules.h"
 #include "storage/key_supply.h"
 #include "storage/log_read.h"
+#include "storage/log_tags.h"
 #include "storage/log_write.h"
 #include "storage/marker.h"
 
@@ -136,6 +137,7 @@ static meshsync_status session_read(struct msy_storage *storage, const void *unu
         status = status == MESHSYNC_OK ? msy_storage_look(storage, error) : status;
         msy_relay_view_close(&state->view);
     }
+    status = status == MESHSYNC_OK ? msy_storage_log_find_tags(storage, error) : status;
     state->has_read = status == MESHSYNC_OK;
     if (status != MESHSYNC_OK || state->unusable.status != MESHSYNC_OK) {
         return status != MESHSYNC_OK

@@ -29,6 +29,7 @@ struct msy_storage_state {
 
     uint64_t deadline_ms; /* Monotonic, or 0 for none. */
     uint64_t assertions;  /* msy_assert_failures() when the session was opened. */
+    uint64_t replayed;    /* The fingerprint of the tags that the log turned out to lack. */
     uint64_t in_bytes, out_bytes;
     uint64_t uploads;        /* Number of puts that no listing has followed. */
     bool has_read;           /* The last read has reached the end of the log. */
@@ -37,6 +38,7 @@ struct msy_storage_state {
     bool heard_other;        /* The session has counted an envelope of another member. */
     bool is_background;      /* The node itself started the visit, so no caller waits for it. */
     bool is_sync;            /* The visit is the whole call, and no part of a push or pull. */
+    bool is_workcopy;        /* A push, pull or prune, which confirms the tags by itself. */
     bool is_current;         /* The session is for the space's own URL, and ends if that changes. */
     bool defers_outcome;     /* A visit stores only its final result. */
     meshsync_error unusable; /* Why the last read could not use an envelope, or else OK. */

@@ -8,6 +8,7 @@
 #include "storage/backend.h"
 #include "storage/directory.h"
 #include "storage/log_read.h"
+#include "storage/pack_tags.h"
 #include "storage/packs.h"
 #include "storage/session.h"
 
@@ -122,6 +123,19 @@ meshsync_status msy_storage_check_folders(const struct msy_storage *storage, mes
     return status;
 }
 
+/* A visit that no caller awaits leaves the report of a broken tag to the next sync or push. */
+static meshsync_status visit_confirm_tags(const struct msy_storage *storage,
+                                          struct msy_packs *packs, meshsync_error *error)
+{
+    static const struct msy_tag_sources none = {.confirmed = NULL};
+    meshsync_error lack;
+    const meshsync_status status = msy_packs_confirm_tags(packs, &none, &lack);
+    return status == MESHSYNC_OK && lack.status == MESHSYNC_E_STATE &&
+                   !storage->state->is_background
+               ? msy_fail_from(error, lack.status, &lack, "%s", lack.message)
+               : status;
+}
+
 /* `packs` is NULL for a visit without files. */
 static meshsync_status visit_run(struct msy_storage *storage, struct msy_packs *packs,
                                  meshsync_error *error)
@@ -147,13 +161,17 @@ static meshsync_status visit_run(struct msy_storage *storage, struct msy_packs *
                 ? msy_packs_send(packs, msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) ||
                                             storage->state->ledger.envelopes.len == 0)
                 : status;
+        status = status == MESHSYNC_OK ? msy_packs_offer_tags(packs) : status;
         status = status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
         status = status == MESHSYNC_OK ? msy_packs_confirm(packs) : status;
         status =
             status == MESHSYNC_OK ? visit_erase(storage, packs, known_erasures, error) : status;
     }
-    return status == MESHSYNC_OK ? msy_packs_receive(packs, !storage->state->is_background)
-                                 : status;
+    status =
+        status == MESHSYNC_OK ? msy_packs_receive(packs, !storage->state->is_background) : status;
+    return status == MESHSYNC_OK && writes && !storage->state->is_workcopy
+               ? visit_confirm_tags(storage, packs, error)
+               : status;
 }
 
 meshsync_status msy_storage_visit(struct msy_storage *storage, meshsync_error *error)

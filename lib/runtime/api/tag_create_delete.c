@@ -8,6 +8,7 @@
 #include "api/check_arguments.h"
 #include "api/tag_publish.h"
 #include "api/tag_warn.h"
+#include "base/internal_collections.h"
 #include "base/path_encoding.h"
 #include "node/files_hooks.h"
 #include "node/keep_lineage.h"
@@ -154,6 +155,93 @@ static meshsync_status draft_write(meshsync_space *space, const char *name, draf
     return status;
 }
 
+/* ---- Pushed versions ---- */
+
+/* Returns E_NOT_FOUND unless a push has made the tag. */
+static meshsync_status renew_find_record(struct msy_view *view, const char *name)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_entry entry;
+    size_t len = 0;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(name));
+    return msy_view_get(view, msy_key_name(MSY_VERSIONS_COLLECTION), msy_bytes(path, len), &entry,
+                        NULL);
+}
+
+/* Replaces a tag with the one that a push has made for the same data, or returns E_END. */
+static meshsync_status renew_find(struct msy_view *view, struct msy_tag *tag)
+{
+    uint8_t wanted[MSY_TAG_ID_BYTES], id[MSY_TAG_ID_BYTES];
+    meshsync_status status = renew_find_record(view, tag->name);
+    msy_tag_id(tag, wanted);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        memset(tag, 0, sizeof *tag);
+    }
+    for (const uint32_t mark = msy_store_mark(view->txn); status == MESHSYNC_E_NOT_FOUND;) {
+        msy_store_release(view->txn, mark);
+        status = msy_tag_step(view->txn, view->space, tag, id);
+        if (status == MESHSYNC_OK) {
+            status = tag->dormant || tag->clash || memcmp(id, wanted, sizeof id) != 0
+                         ? MESHSYNC_E_NOT_FOUND
+                         : renew_find_record(view, tag->name);
+        }
+    }
+    return status;
+}
+
+static meshsync_status renew_encode(const struct msy_tag *tag, struct msy_buf *out)
+{
+    const size_t start = msy_buf_begin(out);
+    (void)msy_mp_put_array(out, tag->lists_excluded ? 5 : 4);
+    (void)msy_mp_put_uint(out, 1);
+    (void)msy_mp_put_array(out, tag->tips.count);
+    (void)msy_buf_append(out, tag->tips.items.data, tag->tips.items.len);
+    (void)msy_mp_put_bin(out, msy_bytes(tag->digest, sizeof tag->digest));
+    (void)msy_mp_put_str(out, tag->note);
+    if (tag->lists_excluded) {
+        (void)msy_mp_put_bin(out, tag->excluded);
+    }
+    return msy_buf_end(out, start);
+}
+
+/* If `target` names a pushed version, the draft also writes that version's own tag again. A prune
+ * deletes only the records that it has seen, so the version outlasts a concurrent one. */
+static meshsync_status draft_renew(struct tag_draft *draft, struct msy_store_txn *txn,
+                                   const char *target, meshsync_error *error)
+{
+    const uint32_t space = msy_space_in(txn, draft->space->number);
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    if (target == NULL || !msy_resolve_is_tag(txn, space, target)) {
+        return MESHSYNC_OK;
+    }
+    struct {
+        struct msy_view view;
+        struct msy_tag tag;
+        struct tag_draft draft;
+    } *own = msy_new(draft->array.alloc, sizeof *own);
+    if (own == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    draft_init(&own->draft, draft->space, own->tag.name);
+    meshsync_status status = msy_view_init(&own->view, draft->array.alloc, txn, NULL, space, NULL);
+    if (status == MESHSYNC_OK) {
+        status = msy_view_schema(&own->view, msy_key_name(MSY_VERSIONS_COLLECTION), NULL);
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    }
+    status = status == MESHSYNC_OK ? msy_tag_resolve(txn, space, target, &own->tag, error) : status;
+    status = status == MESHSYNC_OK ? renew_find(&own->view, &own->tag) : status;
+    status = status == MESHSYNC_OK ? renew_encode(&own->tag, &own->draft.array) : status;
+    status = status == MESHSYNC_OK ? draft_read(&own->draft, txn, error) : status;
+    if (status == MESHSYNC_OK) {
+        const struct msy_intent intent = draft_intent(&own->draft, path);
+        status = msy_request_add(&draft->others, &intent);
+    }
+    draft_fini(&own->draft);
+    msy_view_fini(&own->view);
+    msy_free(draft->array.alloc, own, sizeof *own);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 /* ---- Tags ---- */
 
 struct tag_spec {
@@ -271,6 +359,7 @@ static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *t
         status = msy_keep_draft(txn, msy_space_in(txn, draft->space->number),
                                 msy_bytes(out->data + tips, out->len - tips), &draft->lineage);
     }
+    status = status == MESHSYNC_OK ? draft_renew(draft, txn, spec->version, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -480,10 +569,11 @@ static meshsync_status alias_fill(struct tag_draft *draft, struct msy_store_txn 
                                   const void *user, meshsync_error *error)
 {
     const char *of = (const char *)user;
-    const meshsync_status status = alias_encode(draft, of, error);
-    return status == MESHSYNC_OK
-               ? alias_check(txn, msy_space_in(txn, draft->space->number), draft->name, of, error)
-               : status;
+    meshsync_status status = alias_encode(draft, of, error);
+    if (status == MESHSYNC_OK) {
+        status = alias_check(txn, msy_space_in(txn, draft->space->number), draft->name, of, error);
+    }
+    return status == MESHSYNC_OK ? draft_renew(draft, txn, of, error) : status;
 }
 
 static meshsync_status alias_write(meshsync_space *space, const char *name, const char *of,

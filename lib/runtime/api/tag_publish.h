@@ -33,10 +33,10 @@ struct msy_tag_publication {
  */
 meshsync_status msy_tag_publish(meshsync_space *space, const struct msy_tag_publication *what,
                                 meshsync_token *token, meshsync_error *error);
-/* Deletes many tags, in few changes. Absent names are skipped. Returns E_STATE, before deleting
- * any, if an alias that is not listed stands for one of them. */
+/* Deletes many tags, in few changes. It skips absent names, and records written after `seen_lsn`.
+ * Returns E_STATE, before deleting any, if an alias that is not listed stands for one of them. */
 meshsync_status msy_tags_delete(meshsync_space *space, const char *const *names, size_t count,
-                                meshsync_error *error);
+                                uint64_t seen_lsn, meshsync_error *error);
 /* Checks the form of a name for a new tag or alias. */
 meshsync_status msy_tag_check_name(const char *name, meshsync_error *error);
 struct msy_store_txn;

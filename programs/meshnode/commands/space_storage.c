@@ -139,6 +139,11 @@ int space_storage_publish(struct cli_context *ctx, meshsync_space *space)
     const meshsync_status status = versions_are_in(space) && space_storage_exists(space)
                                        ? meshsync_storage_sync(space, NULL, &error)
                                        : MESHSYNC_OK;
+    meshsync_storage_info info = {.size = sizeof info};
+    if (status != MESHSYNC_OK && meshsync_storage_get(space, &info, NULL) == MESHSYNC_OK &&
+        info.unsent_changes == 0) {
+        return cli_error(ctx, status, &error);
+    }
     return status == MESHSYNC_OK ? CLI_EXIT_DONE
                                  : cli_fail(ctx, status,
                                             "the change is recorded here, but others get it only "

@@ -468,9 +468,10 @@ static void test_publishes_everything_or_nothing(void **state)
     expect_at(space, "main", "a=2 log=1");
 
     const char *const old[] = {"p1", "absent", "named", "p2"};
-    assert_int_equal(msy_tags_delete(space, old, 4, &error), MESHSYNC_E_STATE);
+    assert_int_equal(msy_tags_delete(space, old, 4, UINT64_MAX, &error), MESHSYNC_E_STATE);
+    API_OK(msy_tags_delete(space, old, 3, 1, &error)); /* The caller has not seen them. */
     expect_at(space, "p1", "a=1");
-    API_OK(msy_tags_delete(space, old, 3, &error));
+    API_OK(msy_tags_delete(space, old, 3, UINT64_MAX, &error));
     API_OK(meshsync_tag_next(space, "main", &tag, &error));
     assert_string_equal(tag.name, "p2");
 }

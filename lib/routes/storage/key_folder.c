@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Creates and deletes the folders of temporary nodes. */
-#include "workcopy/key_folder.h"
+#include "storage/key_folder.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The folder of a temporary node. A locked file beside it shows that its process is alive. */
-#ifndef MSY_WORKCOPY_KEY_FOLDER_H
-#define MSY_WORKCOPY_KEY_FOLDER_H
+#ifndef MSY_STORAGE_KEY_FOLDER_H
+#define MSY_STORAGE_KEY_FOLDER_H
 
 #include <limits.h>
 

@@ -1,0 +1,348 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The tagger's half of the protocol with a prune: after its envelope, it looks for the markers and
+ * the snapshot of a prune that has not seen that envelope. */
+#include "storage/pack_tags.h"
+
+#include <stdio.h>
+
+#include "base/internal_collections.h"
+#include "base/path_encoding.h"
+#include "files/references.h"
+#include "storage/packs.h"
+#include "storage/state.h"
+
+enum { PROMISE_FILE_BYTES = 64 }; /* Of a path in a message. */
+
+struct promise {
+    uint8_t id[MSY_TAG_ID_BYTES];
+    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Of a tag or an alias. */
+};
+struct promise_file {
+    struct msy_content_root root;
+    char shown[PROMISE_FILE_BYTES];
+};
+struct promise_check {
+    struct msy_packs *packs;
+    const struct msy_tag_sources *sources;
+    meshsync_error *lack;
+    struct msy_buf promises, absent;
+    uint64_t last_lsn; /* Of the newest tag that was looked at. */
+    uint64_t confirmed_lsn;
+    const char *whole; /* The last tag that had all its files. Only differences are read. */
+    struct msy_reference_difference scan;
+};
+
+/* ---- The unconfirmed tags ---- */
+
+static meshsync_status promise_add(struct promise_check *check, struct msy_store_txn *txn,
+                                   const struct msy_tag *tag)
+{
+    const meshsync_space *space = check->packs->storage->space;
+    const uint32_t number = msy_space_in(txn, space->number);
+    struct promise promise;
+    struct msy_tag target;
+    uint8_t device[32];
+    uint64_t at_ms = 0;
+    meshsync_status status = msy_access_author(txn, number, tag->lsn, device, &at_ms);
+    if (status != MESHSYNC_OK || memcmp(device, space->node->id, sizeof device) != 0) {
+        return status;
+    }
+    status = msy_tag_resolve(txn, number, tag->name, &target, NULL);
+    if (status != MESHSYNC_OK) { /* Nobody can read such a name, whatever the storage has. */
+        return status == MESHSYNC_E_STATE || msy_references_unreadable(status) ? MESHSYNC_OK
+                                                                               : status;
+    }
+    msy_tag_id(&target, promise.id);
+    memcpy(promise.name, tag->name, sizeof promise.name);
+    return msy_buf_append(&check->promises, &promise, sizeof promise);
+}
+
+static meshsync_status promise_collect(struct promise_check *check)
+{
+    const meshsync_space *space = check->packs->storage->space;
+    struct msy_store_txn *txn = NULL;
+    struct msy_tag tag;
+    char after[sizeof tag.name] = "";
+    meshsync_status status =
+        msy_packs_mark_get(check->packs, MSY_PACKS_TAGS_LSN, &check->confirmed_lsn);
+    status = status == MESHSYNC_OK
+                 ? msy_node_begin_long_read(space->node, &txn, check->packs->error)
+                 : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const uint32_t number = msy_space_in(txn, space->number), mark = msy_store_mark(txn);
+    while (status == MESHSYNC_OK &&
+           (status = msy_tag_next(txn, number, msy_key_name(after), &tag)) == MESHSYNC_OK) {
+        memcpy(after, tag.name, sizeof after);
+        check->last_lsn = tag.lsn > check->last_lsn ? tag.lsn : check->last_lsn;
+        status = tag.lsn > check->confirmed_lsn ? promise_add(check, txn, &tag) : status;
+        msy_store_release(txn, mark);
+    }
+    msy_node_end_read(txn);
+    return msy_files_ended(status);
+}
+
+/* ---- Their data ---- */
+
+static meshsync_status promise_offer(struct msy_storage *storage, const void *promises,
+                                     meshsync_error *error)
+{
+    const struct msy_buf *list = promises;
+    struct msy_buf *wanted = &storage->state->ledger.wanted;
+    meshsync_status status = MESHSYNC_OK;
+    (void)error;
+    for (size_t at = 0; at < list->len && wanted->len < wanted->max && status == MESHSYNC_OK;
+         at += sizeof(struct promise)) {
+        /* A difference would need a base that every reader has pinned. */
+        uint8_t entry[MSY_NOTE_TAG_BYTES] = {[MSY_TAG_ID_BYTES] = MSY_BASE_NONE};
+        memcpy(entry, list->data + at, MSY_TAG_ID_BYTES);
+        if (msy_list_find(wanted, sizeof entry, msy_bytes(entry, MSY_TAG_ID_BYTES)) == NULL) {
+            status = msy_buf_append(wanted, entry, sizeof entry);
+        }
+    }
+    return status;
+}
+
+/* A new snapshot may have replaced the history from which others would compute the tags. A job
+ * cannot ask for their data, so the next envelope carries it unasked. */
+static meshsync_status promise_offer_data(const struct promise_check *check)
+{
+    struct msy_packs *packs = check->packs;
+    const uint64_t seals = packs->storage->state->view.seals;
+    uint64_t known = 0;
+    meshsync_status status = msy_packs_mark_get(packs, MSY_PACKS_TAGS_SEALS, &known);
+    if (status != MESHSYNC_OK || known == seals) {
+        return status;
+    }
+    if (check->promises.len > 0) {
+        status = msy_storage_step(packs->storage, promise_offer, &check->promises, packs->error);
+    }
+    return status == MESHSYNC_OK
+               ? msy_storage_unless_full(msy_packs_mark_put(packs, MSY_PACKS_TAGS_SEALS, seals))
+               : status;
+}
+
+/* ---- Their files ---- */
+
+static meshsync_status promise_visit(void *user, struct msy_view *view,
+                                     const struct msy_cstore_place *place,
+                                     const meshsync_entry *entry)
+{
+    struct promise_check *check = user;
+    struct msy_reference reference;
+    uint32_t index = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_references_next(view, entry, &index, &reference)) == MESHSYNC_OK) {
+        if (msy_packs_have(check->packs, &reference.root)) {
+            continue;
+        }
+        struct promise_file file = {.root = reference.root};
+        uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+        char raw[2 * sizeof file.shown];
+        meshsync_bytes path = place->path, key = msy_key_name("");
+        if (path.len <= sizeof scratch) {
+            (void)msy_path_next(&path, scratch, &key);
+        }
+        (void)snprintf(raw, sizeof raw, "%.*s", (int)key.len, (const char *)key.data);
+        msy_text_escape(raw, file.shown, sizeof file.shown);
+        status = msy_buf_append(&check->absent, &file, sizeof file);
+    }
+    return msy_files_ended(status);
+}
+
+/* Lists the files of a tag that have no unretired copy. */
+static meshsync_status promise_find_absent(struct promise_check *check, const char *name)
+{
+    meshsync_snapshot *snapshot = NULL;
+    struct msy_tag tag, whole;
+    msy_buf_reset(&check->absent);
+    meshsync_status status = msy_references_open(check->packs->storage->space, name, &snapshot);
+    if (status != MESHSYNC_OK) { /* It was deleted meanwhile, or only others can read it. */
+        return msy_references_unreadable(status) ? MESHSYNC_OK : status;
+    }
+    struct msy_view *view = &snapshot->view;
+    const bool has_neighbour =
+        check->whole != NULL && !msy_store_has_excluded(view->txn) &&
+        msy_tag_resolve(view->txn, view->space, check->whole, &whole, NULL) == MESHSYNC_OK;
+    status = msy_tag_resolve(view->txn, view->space, name, &tag, check->packs->error);
+    if (status == MESHSYNC_OK) {
+        status = msy_references_compare(&check->scan, view->txn, view->space, &tag,
+                                        has_neighbour ? &whole : NULL);
+    }
+    const uint32_t mark = msy_store_mark(snapshot->txn);
+    while (status == MESHSYNC_OK && (status = msy_packs_tick(check->packs)) == MESHSYNC_OK) {
+        msy_store_release(snapshot->txn, mark);
+        status = msy_references_scan_difference(&check->scan, view, promise_visit, check);
+    }
+    msy_snapshot_free(snapshot);
+    return msy_files_ended(status);
+}
+
+/* A push makes a tag for each version, and writes a record of the same name. */
+static bool promise_is_version(const struct promise_check *check, const char *name)
+{
+    const meshsync_bytes key = msy_key_name(name);
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    const bool is_version =
+        meshsync_snapshot_open((meshsync_space *)check->packs->storage->space->handle, &snapshot,
+                               NULL) == MESHSYNC_OK &&
+        meshsync_get(snapshot, MSY_VERSIONS_COLLECTION, &(meshsync_path){&key, 1}, &entry, NULL) ==
+            MESHSYNC_OK;
+    meshsync_snapshot_close(snapshot);
+    return is_version;
+}
+
+static void promise_complain(const struct promise_check *check, const char *name, const char *file,
+                             size_t count)
+{
+    char more[32] = "";
+    if (check->lack->status == MESHSYNC_E_STATE) {
+        return;
+    }
+    if (count > 1) {
+        (void)snprintf(more, sizeof more, " and %zu more", count - 1);
+    }
+    if (promise_is_version(check, name)) {
+        (void)msy_fail(check->lack, MESHSYNC_E_FORGOTTEN,
+                       "version %.40s cannot be pulled, because the storage lacks %s%s, as after "
+                       "a prune; to restore it, put the files back and push",
+                       name, file, more);
+    } else {
+        (void)msy_fail(check->lack, MESHSYNC_E_STATE,
+                       "the tag \"%.40s\" cannot be pulled, because the storage lacks %s%s, as "
+                       "after a prune; put the files back and push, or delete the tag",
+                       name, file, more);
+    }
+}
+
+static meshsync_status promise_supply(struct promise_check *check, const char *name)
+{
+    struct msy_packs *packs = check->packs;
+    meshsync_status status = promise_find_absent(check, name);
+    const struct promise_file *files = (const void *)check->absent.data;
+    const size_t count = check->absent.len / sizeof *files;
+    bool lacks = false;
+    if (status == MESHSYNC_OK && count > 0) {
+        status = msy_storage_prepare(packs->storage, packs->error);
+    }
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        status = msy_packs_add_stored(packs, &files[i].root);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            msy_error_clear(packs->error);
+            status = MESHSYNC_OK;
+            lacks = true;
+        }
+    }
+    if (status == MESHSYNC_OK && lacks && check->sources->restock != NULL) {
+        status = check->sources->restock(check->sources->user, name);
+    }
+    size_t lost = 0, first = 0;
+    for (size_t i = count; i-- > 0;) {
+        if (!msy_packs_have(packs, &files[i].root)) {
+            first = i;
+            lost += 1;
+        }
+    }
+    if (status == MESHSYNC_OK && lost > 0) {
+        promise_complain(check, name, files[first].shown, lost);
+    }
+    check->whole = lost == 0 ? name : check->whole;
+    return status;
+}
+
+static meshsync_status promise_supply_all(struct promise_check *check)
+{
+    const struct promise *all = (const void *)check->promises.data;
+    const size_t count = check->promises.len / sizeof *all;
+    const struct promise *confirmed = NULL;
+    bool has_listed = false;
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 0; i < count && check->sources->confirmed != NULL; i++) {
+        confirmed = strcmp(all[i].name, check->sources->confirmed) == 0 ? &all[i] : confirmed;
+    }
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        if (confirmed == NULL || memcmp(all[i].id, confirmed->id, sizeof all->id) != 0) {
+            status = has_listed ? status : msy_packs_refresh(check->packs);
+            has_listed = true;
+            status = status == MESHSYNC_OK ? promise_supply(check, all[i].name) : status;
+        }
+    }
+    return status == MESHSYNC_OK && !msy_packs_are_flushed(check->packs)
+               ? msy_packs_flush(check->packs)
+               : status;
+}
+
+/* ---- Both ---- */
+
+static meshsync_status promise_confirm(struct promise_check *check)
+{
+    struct msy_packs *packs = check->packs;
+    struct msy_storage *storage = packs->storage;
+    meshsync_status status = promise_collect(check);
+    const bool has_tags = check->promises.len > 0;
+    /* A tag may be newer than the caller's envelope. Writing reads the log again. */
+    status = status == MESHSYNC_OK && has_tags ? msy_storage_write(storage, packs->error) : status;
+    status = status == MESHSYNC_OK ? promise_offer_data(check) : status;
+    if (status == MESHSYNC_OK && has_tags && storage->state->ledger.wanted.len > 0) {
+        status = msy_storage_write(storage, packs->error);
+    }
+    status = status == MESHSYNC_OK ? promise_supply_all(check) : status;
+    /* A version without a name is given up only once the working copy has been searched. */
+    const bool is_settled =
+        check->lack->status == MESHSYNC_OK ||
+        (check->lack->status == MESHSYNC_E_FORGOTTEN && check->sources->restock != NULL);
+    return status == MESHSYNC_OK && is_settled && has_tags
+               ? msy_storage_unless_full(
+                     msy_packs_mark_put(packs, MSY_PACKS_TAGS_LSN, check->last_lsn))
+               : status;
+}
+
+static meshsync_status promise_expect(struct promise_check *check)
+{
+    const meshsync_status status = promise_collect(check);
+    return status == MESHSYNC_OK ? promise_offer_data(check) : status;
+}
+
+static meshsync_status promise_run(meshsync_status (*run)(struct promise_check *check),
+                                   struct msy_packs *packs, const struct msy_tag_sources *sources,
+                                   meshsync_error *lack)
+{
+    if (!packs->storage->may_write || !msy_packs_is_pushed(packs)) {
+        return MESHSYNC_OK;
+    }
+    struct promise_check *check = msy_new(packs->alloc, sizeof *check);
+    if (check == NULL) {
+        return msy_fail(packs->error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    check->packs = packs;
+    check->sources = sources;
+    check->lack = lack;
+    msy_buf_init(&check->promises, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
+    check->absent = check->promises;
+    msy_paths_init(&check->scan.paths, packs->alloc);
+    const meshsync_status status = run(check);
+    msy_paths_fini(&check->scan.paths);
+    msy_buf_fini(&check->absent);
+    msy_buf_fini(&check->promises);
+    msy_free(packs->alloc, check, sizeof *check);
+    return status;
+}
+
+meshsync_status msy_packs_confirm_tags(struct msy_packs *packs,
+                                       const struct msy_tag_sources *sources, meshsync_error *lack)
+{
+    *lack = (meshsync_error){.status = MESHSYNC_OK};
+    return promise_run(promise_confirm, packs, sources, lack);
+}
+
+meshsync_status msy_packs_offer_tags(struct msy_packs *packs)
+{
+    uint64_t known = 0;
+    const meshsync_status status = msy_packs_mark_get(packs, MSY_PACKS_TAGS_SEALS, &known);
+    return status == MESHSYNC_OK && known != packs->storage->state->view.seals
+               ? promise_run(promise_expect, packs, NULL, NULL)
+               : status;
+}
