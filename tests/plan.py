@@ -881,7 +881,8 @@ def beyond_check(make):
             # Each of these skips itself without the right to mount or to create namespaces.
             *scripts("e2e", stems("tests/e2e/root_*.py")),
             *bindings(make), *connectors_sample(), *s3("Minio"), *swarm(4, 900), *arm(),
-            *scripts("e2e", ["test_push_to"], label="bucket", arguments=["bucket"]),
+            *scripts("e2e", ["test_push_to", "test_recovery_key"], label="bucket",
+                     arguments=["bucket"]),
             *stored_month("directory", 4),
             cold_hub("Minio"), cold_guide(make), *released_examples(make),
             script("s3/test_installed", "tests/s3/test_installed.py", *make.argv(), timeout_s=1800,

@@ -18,7 +18,8 @@ class Machine:
         self.home.mkdir()
         self.env = {key: value for key, value in os.environ.items()
                     if not key.lower().endswith("_proxy")
-                    and key not in ("MESHNODE_DIR", "MESHNODE_KEY", "CREDENTIALS_DIRECTORY")}
+                    and key not in ("MESHNODE_DIR", "MESHNODE_KEY", "CREDENTIALS_DIRECTORY",
+                                    "XDG_STATE_HOME")}
         self.env["HOME"] = str(self.home)
 
     def write(self, name, data):

@@ -31,7 +31,9 @@ class Process:
             with log_path.open("wb") as log:
                 self.child = subprocess.Popen(
                     job.argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                    env={**inherited, **job.env, "TMPDIR": self.folder}, start_new_session=True)
+                    env={**inherited, **job.env, "TMPDIR": self.folder,
+                         "XDG_STATE_HOME": self.folder},  # A first push writes its key there.
+                    start_new_session=True)
         except OSError:
             os.rmdir(self.folder)
             raise

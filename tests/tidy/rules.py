@@ -235,6 +235,7 @@ MAY_CALL = {
     "lib/routes/storage/log_tags.c": ("getenv",),
     "lib/runtime/api/options.c": ("getenv",),
     "lib/directories/workcopy/place.c": ("getenv",),
+    "lib/directories/workcopy/recovery_file.c": ("getenv",),
     "lib/directories/folder/secrets.c": ("getenv",),
     "lib/foundation/base/errno_text.h": ("strerror_r",),
     "lib/foundation/fs/kernel.c": ("faccessat", "realpath"),

@@ -115,7 +115,8 @@ def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None, *
             raise error
         phases.complete()
     for report in reports:
-        is_urgent = report.heads > 1 or (command == "push" and not report.copies)
+        is_first = any(not version.parents for version in report.versions) and report.created
+        is_urgent = report.heads > 1 or (command == "push" and (is_first or not report.copies))
         for note in report.notes:
             _log.logger.log(logging.WARNING if is_urgent else logging.INFO, "%s", escaped(note))
     return reports

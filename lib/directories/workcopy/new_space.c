@@ -7,6 +7,9 @@
 #include "base/buf.h"
 #include "base/internal_collections.h"
 #include "files/shared_file.h"
+#include "secure/crypto.h"
+#include "workcopy/call.h"
+#include "workcopy/recovery_file.h"
 
 /* A collection of the local space of shares, which maps the names of spaces to paths. */
 #define NEW_SPACE_RESERVATIONS "reservations"
@@ -89,6 +92,20 @@ static meshsync_status new_space_reserve(meshsync_space *local, const char *name
                                  : status;
 }
 
+static meshsync_status new_space_create(meshsync_node *node, const char *name,
+                                        struct msy_wc_call *push, meshsync_space **space,
+                                        meshsync_error *error)
+{
+    char key[MESHSYNC_RECOVERY_KEY_BYTES];
+    meshsync_status status =
+        meshsync_space_create_with(node, name, NULL, push != NULL ? key : NULL, space, error);
+    if (status == MESHSYNC_OK && push != NULL) {
+        status = msy_wc_recovery_save(push, *space, key);
+    }
+    msy_wipe(key, sizeof key);
+    return status;
+}
+
 meshsync_status msy_wc_create_space(meshsync_node *node, const struct msy_wc_new_space *wanted,
                                     meshsync_space **space, meshsync_error *error)
 {
@@ -103,7 +120,9 @@ meshsync_status msy_wc_create_space(meshsync_node *node, const struct msy_wc_new
             if (!new_space_is_reserved(local, name, wanted->path)) {
                 continue;
             }
-            if (new_space_is_unused(found, wanted->collection)) {
+            /* An attempt that ended before it saved the recovery key has lost that key. */
+            if (new_space_is_unused(found, wanted->collection) &&
+                (wanted->push == NULL || msy_wc_recovery_find(found, wanted->push->scratch))) {
                 *space = found;
                 break;
             }
@@ -114,7 +133,9 @@ meshsync_status msy_wc_create_space(meshsync_node *node, const struct msy_wc_new
             }
         }
         status = new_space_reserve(local, name, wanted->path, error);
-        status = status == MESHSYNC_OK ? meshsync_space_create(node, name, space, error) : status;
+        if (status == MESHSYNC_OK) {
+            status = new_space_create(node, name, wanted->push, space, error);
+        }
         if (status == MESHSYNC_E_EXISTS) { /* A simultaneous command may have taken the name. */
             status = meshsync_space_find(node, name, &found, error);
         }

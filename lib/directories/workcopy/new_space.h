@@ -10,11 +10,14 @@
 
 #include <meshsync/meshsync.h>
 
+struct msy_wc_call;
+
 struct msy_wc_new_space {
     const char *path; /* Absolute. */
     const char *stem; /* The name, to which a number is added if it is taken. */
     /* NULL, or the collection that a share creates, along with its manifest, before the link. */
     const char *collection;
+    struct msy_wc_call *push; /* NULL, or the push whose space gets a recovery key. */
 };
 
 /* Takes and returns public handles. */

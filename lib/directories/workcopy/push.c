@@ -17,6 +17,7 @@
 #include "workcopy/manifest.h"
 #include "workcopy/new_space.h"
 #include "workcopy/project.h"
+#include "workcopy/recovery_file.h"
 #include "workcopy/remote.h"
 #include "workcopy/report.h"
 #include "workcopy/session.h"
@@ -166,7 +167,8 @@ static meshsync_status push_create(struct msy_wc_call *call)
     char name[MSY_WC_NAME_BYTES];
     meshsync_status status = msy_wc_open_node(call, MSY_WC_WRITES | MSY_WC_CREATES);
     if (status == MESHSYNC_OK) {
-        const struct msy_wc_new_space wanted = {.path = call->place.path, .stem = name};
+        const struct msy_wc_new_space wanted = {
+            .path = call->place.path, .stem = name, .push = call};
         msy_wc_space_stem(call->place.name, name);
         status = msy_wc_create_space(call->node, &wanted, &call->space, call->error);
     }
@@ -609,6 +611,7 @@ static meshsync_status push_steps(struct msy_wc_push *push, const char *path)
     }
     msy_wc_record_trust_link(&call->record);
     status = call->space == NULL ? push_create(call) : status;
+    push->is_first = status == MESHSYNC_OK && call->pin_error.status == MESHSYNC_E_NOT_FOUND;
     status = status == MESHSYNC_OK ? msy_wc_manifest_ensure(call) : status;
     status = status == MESHSYNC_OK ? msy_wc_push_store(push) : status;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < push->edits.scan.withheld.count; i++) {
@@ -627,6 +630,10 @@ static meshsync_status push_run(struct msy_wc_call *call, const void *path)
     }
     push->call = call;
     const meshsync_status status = push_steps(push, path);
+    /* An earlier attempt may have ended before it could name the file. */
+    if (push->is_first && msy_wc_recovery_find(call->space, call->scratch)) {
+        msy_wc_note_recovery_file(call, call->scratch);
+    }
     msy_wc_edits_fini(&push->edits);
     msy_wc_listing_fini(&push->files);
     msy_free(call->alloc, push, sizeof *push);

@@ -17,6 +17,7 @@ struct report {
     meshsync_workcopy_file *files;
     const meshsync_workcopy_version **versions;
     const char **notes;
+    const char *recovery_file;
     uint32_t files_cap, versions_cap, notes_cap;
     bool has_failed;
 };
@@ -91,6 +92,25 @@ void msy_wc_note(struct msy_wc_call *call, const char *format, ...)
         own->notes[own->shown.notes_count++] = msy_wc_report_text(call, text);
         own->shown.notes = own->notes;
     }
+}
+
+void msy_wc_note_recovery_file(struct msy_wc_call *call, const char *path)
+{
+    struct report *own = (struct report *)call->report;
+    char shown[REPORT_NOTE_BYTES_MAX / 2];
+    const char *copy = msy_wc_report_text(call, path);
+    msy_text_escape(path, shown, sizeof shown);
+    msy_wc_note(call,
+                "the recovery key of %s is in %s; move that file off this machine, for example "
+                "into your team's password manager: it restores access if this machine is lost, "
+                "and gives full control to anyone who has it",
+                call->shown, shown);
+    own->recovery_file = own->has_failed ? NULL : copy;
+}
+
+const char *msy_wc_report_recovery_file(const meshsync_workcopy_report *report)
+{
+    return ((const struct report *)report)->recovery_file;
 }
 
 static void report_list(struct msy_wc_call *call, meshsync_workcopy_file file)

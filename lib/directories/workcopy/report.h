@@ -12,6 +12,10 @@ meshsync_status msy_wc_report_status(const meshsync_workcopy_report *report);
 const char *msy_wc_report_text(struct msy_wc_call *call, const char *text);
 void msy_wc_note(struct msy_wc_call *call, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Adds the last note of a push, which names the file with the recovery key. */
+void msy_wc_note_recovery_file(struct msy_wc_call *call, const char *path);
+/* Returns the path that this note names, or NULL if the report has no such note. */
+const char *msy_wc_report_recovery_file(const meshsync_workcopy_report *report);
 /* Lists a file that needs attention, unless 1,000 are listed. */
 void msy_wc_report_file(struct msy_wc_call *call, const struct msy_wc_entry *entry,
                         meshsync_workcopy_change change);

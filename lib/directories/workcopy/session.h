@@ -35,8 +35,9 @@
  * Any writer can forge a version, and Git can deliver any pin, so both are validated as input.
  *
  * The durable steps of a push (push.c), and what a crash after each one leaves
- *   1. For a first push, create the space, and save its id in the record. After a crash between
- *      the two, the next push finds the space by its reservation (new_space.h).
+ *   1. For a first push, create the space, save its recovery key, and save its id in the record.
+ *      After a crash, the next push finds the space by its reservation (new_space.h), and replaces
+ *      it if the key was not saved.
  *   2. Store the new contents. Unreferenced bytes expire in a node, or await a prune in a storage.
  *   3. Save the listing, and commit the differences. The next push overwrites that state.
  *   4. Create the file `undelivered`, and set `pushing`. The next push finds no such version, and

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "api/check_arguments.h"
+#include "base/internal_collections.h"
 #include "node/grant_revoke.h"
 #include "node/space_create_join_leave.h"
 #include "secure/recovery_key.h"
@@ -38,6 +39,19 @@ static meshsync_status recovery_join(meshsync_node *node, struct recovery *own,
     return msy_admin_join_key(node, &own->ticket, space, error);
 }
 
+/* Without a rule, the node would count as the holder of all versions of a pushed path. */
+static meshsync_status recovery_leave_files(meshsync_space *handle, meshsync_error *error)
+{
+    static const meshsync_content_rule ask = {.size = sizeof ask, .want = MESHSYNC_WANT_ASK};
+    meshsync_collection_info versions = {.size = sizeof versions};
+    meshsync_content_rule rule = {.size = sizeof rule};
+    return meshsync_collection_find(handle, MSY_VERSIONS_COLLECTION, &versions, NULL) ==
+                       MESHSYNC_OK &&
+                   meshsync_content_rule_at(handle, 0, &rule, NULL) == MESHSYNC_E_END
+               ? meshsync_content_set_rules(handle, &ask, 1, error)
+               : MESHSYNC_OK;
+}
+
 static meshsync_status recovery_take_over(struct msy_storage *storage, struct recovery *own,
                                           meshsync_error *error)
 {
@@ -50,6 +64,9 @@ static meshsync_status recovery_take_over(struct msy_storage *storage, struct re
     }
     if (status == MESHSYNC_OK) {
         status = msy_decide_recover(storage->space, own->key, NULL, own->label, 0, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = recovery_leave_files((meshsync_space *)storage->space->handle, error);
     }
     status = status == MESHSYNC_OK ? msy_storage_find(storage->space, &own->place, error) : status;
     if (status == MESHSYNC_OK) { /* The disk may have another mount point here. */

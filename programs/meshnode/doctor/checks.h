@@ -23,6 +23,9 @@ void check_erased_spaces(struct report *report, meshsync_node *node, struct find
 /* Checks that Git neither tracks the node's key nor is about to. */
 void check_git(struct report *report, struct finding_origin origin);
 
+/* Checks that a data set would outlast this machine. No other node may see the findings. */
+void check_recovery(struct probe *probe);
+
 /* Parts of check_space(). */
 void check_connections(struct probe *probe);
 void check_storage(struct probe *probe);

@@ -334,6 +334,7 @@ int cmd_doctor(struct cli_context *ctx, int argc, char **argv)
     probes_settle(doctor.probes, doctor.count);
     for (size_t i = 0; i < doctor.count; i++) {
         check_space(&doctor.probes[i]);
+        check_recovery(&doctor.probes[i]);
     }
     const struct finding_origin origin = {
         .node = doctor.subject.id, .dir = doctor.subject.dir, .space = argc > 0 ? argv[0] : NULL};

@@ -48,6 +48,8 @@ static const struct kind {
     [FINDING_KEY_IN_GIT] = {"key-in-git", KIND_ERROR | KIND_LOCAL, "key-in-git",
                             "git -C D --literal-pathspecs ls-files -ciz --exclude-standard F | "
                             "git -C D update-index -z --force-remove --stdin"},
+    [FINDING_RECOVERY_KEY_HERE] = {"recovery-key-here", KIND_SPACE | KIND_LOCAL, "recovery-key",
+                                   "ls -l F"},
     [FINDING_OLD_KEY_VALID] = {"old-key-valid", KIND_SPACE, "not-admitted", "M access S"},
     [FINDING_EXPIRED] = {"expired", KIND_ERROR | KIND_LOCAL, "expiring", "date -u"},
     [FINDING_EXPIRING] = {"expiring", KIND_LOCAL, "expiring", "date -u"},

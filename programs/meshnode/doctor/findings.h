@@ -27,6 +27,7 @@ enum finding_kind {
     FINDING_DEVICE_REMOVED,
     FINDING_SPACE_LEFT,
     FINDING_KEY_IN_GIT,
+    FINDING_RECOVERY_KEY_HERE,
     FINDING_OLD_KEY_VALID,
     FINDING_EXPIRED,
     FINDING_EXPIRING,
@@ -89,7 +90,7 @@ struct finding_origin {
     const char *space;     /* The space's name on this node, or NULL. */
     const char *its_space; /* The space's name on that node. */
     bool remote;
-    const char *file; /* A path below `dir`, if the next command needs one. */
+    const char *file; /* A path, if the next command needs one. */
 };
 
 /* The first failure is kept in `error`, so that callers check only once, at the end. */

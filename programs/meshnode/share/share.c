@@ -127,7 +127,7 @@ static meshsync_status share_create(struct sharing *sharing)
     struct cli_context *ctx = sharing->ctx;
     char *name = sharing->manifest.collection;
     struct file_record record = {.space = {0}};
-    const struct msy_wc_new_space wanted = {sharing->path, name, name};
+    const struct msy_wc_new_space wanted = {sharing->path, name, name, NULL};
     sharing_name(sharing->path, false, name);
     meshsync_status status = msy_wc_create_space(ctx->node, &wanted, &ctx->space, &sharing->error);
     sharing->is_new = status == MESHSYNC_OK;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Translates the commands for pushed paths into calls of the library. */
+#include <fcntl.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -12,10 +13,12 @@
 #include "daemon/node_options.h"
 #include "durations.h"
 #include "files/progress.h"
+#include "fs/fs.h"
 #include "home_paths.h"
 #include "secret/unlock.h"
 #include "versions/report.h"
 #include "versions/versions.h"
+#include "workcopy/report.h"
 
 struct path_call {
     struct cli_context *ctx;
@@ -133,14 +136,47 @@ static int path_begin(struct path_call *call, struct cli_context *ctx, const cha
     return code == CLI_EXIT_DONE ? progress_begin(&call->progress, ctx, "") : code;
 }
 
+/* A CI job may have a terminal too, whose output is its log. */
+static bool path_has_person(const struct cli_context *ctx)
+{
+    return !ctx->json && ctx->io.out_is_tty && ctx->io.err_is_tty &&
+           tcgetpgrp(STDIN_FILENO) == getpgrp() && getenv("CI") == NULL;
+}
+
+/* Deletes the file only once the terminal has accepted the key. Otherwise 'doctor' names it. */
+static void path_show_recovery_key(struct cli_context *ctx, const char *file)
+{
+    char key[MESHSYNC_RECOVERY_KEY_BYTES];
+    size_t len = 0;
+    const int fd = open(file, O_RDONLY | O_CLOEXEC);
+    io_err(&ctx->io, "\nrecovery key, shown only now:\n\n    ");
+    io_flush(&ctx->io);
+    if (fd >= 0 && msy_fs_read(fd, key, sizeof key, &len) == 0 && len == sizeof key &&
+        msy_fs_write(STDERR_FILENO, msy_bytes(key, len)) == 0 && unlink(file) == 0) {
+        io_err(&ctx->io, "\nKeep it off this machine, for example in your team's password manager. "
+                         "It restores\naccess if this machine is lost, and gives full control to "
+                         "anyone who has it.\n");
+    } else {
+        cli_warn(ctx, "the recovery key stays in %s; move that file off this machine", file);
+    }
+    explicit_bzero(key, sizeof key);
+    msy_fs_close(fd);
+}
+
 /* Prints and frees the reports. */
 static int path_end(struct path_call *call, enum path_report_kind kind, meshsync_status status)
 {
     struct cli_context *ctx = call->ctx;
     const meshsync_workcopy_report *report = call->report;
+    const char *key_file = status == MESHSYNC_OK && report != NULL && path_has_person(ctx)
+                               ? msy_wc_report_recovery_file(report)
+                               : NULL;
     int code = CLI_EXIT_DONE;
     progress_clear(&call->progress);
     path_handle_signals(SIG_DFL);
+    if (key_file != NULL) {
+        call->report->notes_count--; /* The key replaces the note about its file. */
+    }
     if (status != MESHSYNC_OK && (report == NULL || report->next == NULL)) {
         code = path_report_fail(ctx, &call->error, report);
         report = NULL;
@@ -155,6 +191,9 @@ static int path_end(struct path_call *call, enum path_report_kind kind, meshsync
         code = path_report_fail(ctx, &call->error, NULL);
     }
     io_flush(&ctx->io);
+    if (key_file != NULL) {
+        path_show_recovery_key(ctx, key_file);
+    }
     report = call->report;
     if (report != NULL && (ctx->command->flags & CLI_WRITES) != 0 && report->directory[0] != '\0' &&
         (report->created != 0 || (status == MESHSYNC_OK && kind != PATH_REPORT_PUSH)) &&

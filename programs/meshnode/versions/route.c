@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "commands/space_storage.h"
 #include "home_paths.h"
 #include "secret/unlock.h"
 #include "share/sharing.h"
@@ -153,6 +154,7 @@ static int route_count_spaces(const struct cli_context *ctx)
     const struct cli_command *command = ctx->command;
     const char *first = command->arguments + (command->arguments[0] == '[');
     if (ctx->args.argc == 0 || command->handler == cmd_space_create ||
+        command->handler == cmd_storage_recover ||
         (command->handler == cmd_sql && ctx->args.argc == 1)) {
         return 0;
     }

@@ -1,0 +1,164 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A data set outlasts its founder: the first push hands out a recovery key, which reaches no log
+and no commit. The argument `bucket` runs the recovery on MinIO."""
+
+import os
+import pty
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from support import MESHNODE, ROOT, Place, main
+from working_copies import User, noise
+
+sys.path.append(str(Path(ROOT, "tests/support")))
+from s3_servers import Minio  # noqa: E402
+
+KEY = re.compile(r"msr1(?:-\w{4}){14}")
+
+
+def key_file(answer):
+    return Path(re.search(r"recovery key of \S+ is in ([^;]+);", answer.out + answer.err)[1])
+
+
+def first_push(user, *words):
+    user.make({"a": noise(0, 300_000)})
+    return key_file(user.must("push", "d", *words))
+
+
+def findings(user):
+    return [found["code"] for found in user.run("doctor", "d", "--json").one()["findings"]]
+
+
+def on_terminal(user, *words, **variables):
+    """Returns all that the command shows on its controlling terminal."""
+    pid, terminal = pty.fork()
+    if pid == 0:
+        os.chdir(user.home)
+        os.execve(MESHNODE, [MESHNODE, *words],
+                  {key: value for key, value in user.env.items() if key != "CI"} | variables)
+    shown = b""
+    try:
+        while chunk := os.read(terminal, 4096):
+            shown += chunk
+    except OSError:  # The command has closed its end.
+        pass
+    os.close(terminal)
+    assert os.waitpid(pid, 0)[1] == 0, shown
+    return shown.decode()
+
+
+def lost_laptop(checks, place, url=None, variables=()):
+    url = url or place.path("storage")
+    ada, ben, cy = users = [User(checks, place, name) for name in ("ada", "ben", "cy")]
+    for user in users:
+        user.env.update(variables)
+    key = first_push(ada, "--to", url, "--tag", "v0").read_bytes()
+    trees = [{"a": noise(0, 300_000)}, {"b": noise(1, 300_000)}, {"c": noise(2, 300_000)}]
+    pin = ada.text("d.mesh")
+    ada.must("share", "d", "--read-key", "ci")
+    ada.must("share", "d", "--revoke-key", "ci")  # Later versions have another storage key.
+    ada.push(trees[1], "--tag", "v1")
+    ada.push(trees[2], "--tag", "v2")
+    shutil.rmtree(ada.home)
+
+    ben.write("d.mesh", pin)
+    for user in (ben, cy):
+        user.must("init")
+        user.must("storage", "recover", "d", url, data=key)
+    ben.pulls(trees[0])
+    cy.must("clone", cy.must("space", "invite", "d").out.strip())  # Even the pins are lost.
+    for number, tree in enumerate(trees):
+        cy.pulls(tree, "--at", f"v{number}")
+    cy.push({"new": b"new"})
+    ben.pulls({"new": b"new"}, "--at", "main")
+
+
+def hand_over(checks, place):
+    ada, ben, cy, job = (User(checks, place, name) for name in ("ada", "ben", "cy", "job"))
+    key = first_push(ada, "--to", place.path("storage"), "--tag", "old").read_bytes()
+    ticket = ada.share("d", "--write")
+    job.env["MESHNODE_KEY"] = ada.must("share", "d", "--read-key", "ci").out.strip()
+    for user in (ben, cy):
+        user.must("clone", ticket)
+    founder = ada.must("id").out.strip()
+    ben.must("access", "recover", "d", founder, data=key)
+    ada.make({"late": b"late"})
+    checks.that(ada.run("push", "d").code > 0, "the founder cannot push")
+    later = {"later": noise(1, 300_000)}
+    version = ben.push(later)
+    for at in ("main", version):
+        ada.run("pull", "d", "--at", at, "--force", "--timeout", "1")
+        checks.that(not (ada.d / "later").exists(), f"{at} is closed to the founder")
+    job.write("d.mesh", ben.text("d.mesh"))
+    job.pulls(later)
+    cy.pulls(later, "--at", "main")
+    cy.pulls({"a": noise(0, 300_000)}, "--at", "old")
+    ben.must("access", "revoke", "d", cy.must("id").out.strip())
+
+
+def private_file(checks, place):
+    ada = User(checks, place, "ada")
+    ada.make({"a": b"a"})
+    answer = ada.must("push", "d", "--json")
+    file = key_file(answer)
+    checks.that(KEY.fullmatch(file.read_text().strip()) and not KEY.search(answer.out + answer.err),
+                "only the file has the key")
+    checks.equal((file.stat().st_mode & 0o777, file.parent),
+                 (0o600, ada.home / ".local/state/meshsync/recovery-keys"), "its mode and place")
+    checks.that("recovery" not in ada.must("push", "d").err, "later pushes are silent")
+    ada.env["XDG_STATE_HOME"] = place.path("elsewhere")
+    checks.equal(findings(ada), ["recovery-key-here"], "doctor finds it in any environment")
+    file.rename(ada.d / "notes")
+    checks.equal(findings(ada), [], "the key has moved")
+    checks.that("secret key" in ada.run("push", "d").err, "a push refuses the key")
+
+
+def awkward_homes(checks, place):
+    ada, ben, cy = (User(checks, place, name) for name in ("ada", "ben", "cy"))
+    ada.git("init", cwd=".")
+    node = place.path("node")
+    checks.that(first_push(ada, "-d", node).is_relative_to(node), "a home that is a repository")
+    ben.git("init", cwd=".")
+    checks.that(first_push(ben).exists(), "a repository around everything")
+    ben.git("add", "-A", cwd=".")
+    checks.equal(ben.git("grep", "--cached", "-l", "msr1-", cwd=".", check=False), "", "Git")
+    cy.write(".local", "no directory")
+    cy.write("meshnode-data/recovery-keys", "no directory")
+    cy.make({"a": b"a"})
+    answer = cy.run("push", "d", "--to", place.path("storage"))
+    checks.that(answer.code > 0 and "recovery key" in answer.err and not cy.text("d.mesh"),
+                "no data set begins with a lost key", answer)
+    (cy.home / ".local").unlink()
+    key = first_push(cy, "--to", place.path("storage")).read_bytes()
+    ada.must("storage", "recover", "other", place.path("storage"), "-d", node, data=key)
+
+
+def terminal(checks, place):
+    ada = User(checks, place, "ada")
+    for path in ("d", "e"):
+        ada.make({"a": b"a"}, path)
+    shown = on_terminal(ada, "push", "d")
+    checks.that(len(KEY.findall(shown)) == 1 and ".txt" not in shown, "a terminal shows it", shown)
+    found = subprocess.run(["grep", "-rl", "msr1-", ada.home], capture_output=True, check=False)
+    checks.equal((found.stdout, findings(ada)), (b"", []), "no file has it")
+    checks.that(not KEY.search(on_terminal(ada, "push", "d")), "it is shown once")
+    shown = on_terminal(ada, "push", "e", CI="true")
+    checks.that(not KEY.search(shown) and ".txt" in shown, "the terminal of a CI job", shown)
+
+
+def test(checks):
+    if "bucket" in sys.argv:
+        with Place("recovery") as place, Minio("team") as server:
+            lost_laptop(checks, place, server.url("d"), server.environment())
+        return
+    for case in (lost_laptop, hand_over, private_file, awkward_homes, terminal):
+        with Place("recovery") as place:
+            case(checks, place)
+
+
+if __name__ == "__main__":
+    main(test)
