@@ -2,6 +2,7 @@
 /* Lists the other members of a space, and reads how far each was last known to be in sync. */
 #include "node/other_members.h"
 
+#include "base/internal_collections.h"
 #include "node/device_keys.h"
 #include "state/state.h"
 
@@ -68,6 +69,11 @@ meshsync_status msy_other_members_get(meshsync_space *space, struct msy_other_me
         status = members_add(node, txn, number, device, members);
         msy_store_release(txn, mark);
     }
+    /* A push creates the key unasked, so nothing shows that anybody has kept it. */
+    struct msy_schema versions;
+    members->has_recovery_key = members->has_recovery_key &&
+                                msy_schema_find(txn, number, msy_key_name(MSY_VERSIONS_COLLECTION),
+                                                &versions) == MESHSYNC_E_NOT_FOUND;
     msy_node_end_read(txn);
     return status == MESHSYNC_E_END ? MESHSYNC_OK
                                     : msy_fail(error, status, "listing the members of \"%s\": %s",
