@@ -43,6 +43,11 @@ class Machine:
         assert answer.code == 0, (words, answer.code, answer.err)
         return answer
 
+    def move_recovery_keys(self):
+        """Does what a first push asks for, so that doctor has nothing to report."""
+        for file in self.home.glob(".local/state/meshsync/recovery-keys/*.txt"):
+            file.unlink()
+
     def start(self, *words, cwd="."):
         node = self.place.node(f"process-{len(self.place.nodes)}")
         with open(node.log, "wb") as log:

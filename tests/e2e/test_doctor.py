@@ -228,7 +228,7 @@ def documented(checks):
                                  "tests/e2e/test_mailboxes.py", "tests/e2e/test_rotation.py",
                                  "tests/e2e/test_git.py", "tests/e2e/root_links.py",
                                  "tests/e2e/root_disk_full.py", "tests/compat/mixed_mesh.py",
-                                 "tests/compat/older_peers.py")
+                                 "tests/compat/older_peers.py", "tests/e2e/test_recovery_key.py")
     kinds = re.findall(r'\w\] =\s+\{"([a-z-]+)",[^"]*"([a-z-]+)"', source)
     checks.equal(re.findall(r"^\| `([a-z-]+)` .*\(([a-z-]+)\.md\)", index, re.M), kinds, "index")
     checks.equal(set(re.findall(r'finds\(\w+, "([a-z-]+)"', "".join(tests))) ^ set(dict(kinds)),

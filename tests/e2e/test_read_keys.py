@@ -40,6 +40,7 @@ def many(checks, owner):
     (listed,) = [line for line in owner.node.json("access", "d").lines()
                  if line.get("name") == "ci"]
     checks.equal((listed["reason"], listed["rights"]), ("read key", ["read"]), "the key is listed")
+    owner.move_recovery_keys()
     doctor = owner.node.run("doctor")
     checks.that(doctor.code == 0 and listed["id"][:8] not in doctor.out, "doctor omits it", doctor)
     fails(checks, owner.node.run("access", "grant", "d", listed["id"], "writer"), "is a read key")
@@ -103,6 +104,7 @@ def running_jobs(checks, owner):
     checks.equal(owner.node.run("wait", "d", "--peers", "1", "--timeout", "0.2").code, 1,
                  "a running job is no acknowledgement")
     checks.equal(owner.push("d", {})["copies"], 0, "it is no copy")
+    owner.move_recovery_keys()
     checks.equal(owner.node.run("doctor").code, 0, "it is no finding")
     do(owner.node, "content", "want", "d", "none", "--until", "1")
     do(owner.node, "access", "revoke", "d", "ci")

@@ -33,6 +33,10 @@ def findings(user):
     return [found["code"] for found in user.run("doctor", "d", "--json").one()["findings"]]
 
 
+def finds(user, code):
+    user.checks.equal(findings(user), [code], "doctor's findings")
+
+
 def on_terminal(user, *words, **variables):
     """Returns all that the command shows on its controlling terminal."""
     pid, terminal = pty.fork()
@@ -111,7 +115,7 @@ def private_file(checks, place):
                  (0o600, ada.home / ".local/state/meshsync/recovery-keys"), "its mode and place")
     checks.that("recovery" not in ada.must("push", "d").err, "later pushes are silent")
     ada.env["XDG_STATE_HOME"] = place.path("elsewhere")
-    checks.equal(findings(ada), ["recovery-key-here"], "doctor finds it in any environment")
+    finds(ada, "recovery-key-here")
     file.rename(ada.d / "notes")
     checks.equal(findings(ada), [], "the key has moved")
     checks.that("secret key" in ada.run("push", "d").err, "a push refuses the key")

@@ -116,6 +116,7 @@ def older_commands(checks, place):
     ada.must("pull", "--allow-erased")
     checks.equal([sorted(ada.tree(f"{project}/images")) for project in "pq"],
                  [["kept", "secret"], ["kept"]], "erase")
+    ada.move_recovery_keys()
     ada.must("doctor", "images", cwd="p")
     ada.must("backup", "../backup", "--content", cwd="p")
     os.rename(node, ada.home / "lost")
