@@ -57,6 +57,10 @@ class Tier(Scene):
         assert node.start(**more, extra=["--cold-tier", self.url, "--content-bytes-max",
                                          str(BUDGET_BYTES), "--metrics", "0", *options])
 
+    def back_up(self):
+        """Lets the hub's tier count as a copy."""
+        do(self.hub, "backup", self.place.path("key.backup"))
+
     def put(self, node, key, size):
         data = MARKER + self.random.randbytes(size - len(MARKER))
         self.hashes[key] = hashlib.sha256(data).hexdigest()

@@ -30,7 +30,7 @@ def settings(tier):
             checks.that(answer.code == 2 and "hidden" not in answer.out + answer.err, url, answer)
     tier.fails(hub.run("content", "flush", "s"), "no cold tier", "a flush needs a tier")
     tier.put(hub, "earlier", 300_000)
-    checks.that("meshnode backup" in hub.run("init", "--cold-tier", tier.url).err, "it advises")
+    do(hub, "init", "--cold-tier", tier.url)
     for line in ("put s c plain value", "get s c plain", "get s c earlier", "status", "tag s t",
                  "content info s"):
         scrape.must(hub, *line.split())
@@ -76,6 +76,13 @@ def hand_over(tier):
     tier.start()
     assert edge.start(peers=[hub.address()])
     tier.eventually(lambda: tier.cold()["count"] == 21, "the hub uploads all files")
+    tier.evict()
+    wait = "wait", "s", "--peers", "1", "--content"
+    checks.equal((edge.run(*wait, "--timeout", "2").code,
+                  do(edge, "content", "info", "s")["handover"]), (1, 21),
+                 "the tier is no copy while only the hub has its key")
+    tier.back_up()
+    do(edge, *wait, seconds=SECONDS)
     tier.eventually(lambda: do(edge, "content", "info", "s")["handover"] == 0, "it confirms them")
     cold, objects = tier.evict(), tier.objects()
     checks.equal((cold["objects"], cold["object_bytes"]), (len(objects), sum(objects.values())),
@@ -144,6 +151,7 @@ def slow_hand_over(tier):
     hub = tier.hub
     edge = tier.member(hub, "edge")
     tier.put(edge, "file", 100_000)
+    tier.back_up()
     tier.start()
     assert edge.start(peers=[hub.address()])
     tier.eventually(lambda: tier.cold()["count"] == 1, "the hub uploads the file")

@@ -24,6 +24,7 @@ def test(checks):
         old.program = releases.meshnode(sys.argv[1])
         do(old, "space", "join", do(hub, "space", "invite", "s")["ticket"])
         do(old, "content", "want", "s", "ask", "--until", "1")
+        tier.back_up()
         tier.start()
         assert old.start(peers=[hub.address()])
         do(old, "wait", "s", "--peers", "1")

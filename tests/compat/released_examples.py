@@ -271,6 +271,9 @@ def share_tools(tree: Path) -> None:
     with releases.locked(str(link)):
         for name in scenes.REPLACED:
             shutil.copy(ROOT / name, tree / "new").replace(tree / name)
+        for name, output in scenes.RETIRED_OUTPUT.items():
+            (tree / "new").write_text((tree / name).read_text().replace(output, "..."))
+            (tree / "new").replace(tree / name)
         if not link.exists():
             link.unlink(missing_ok=True)
             link.symlink_to(ROOT / "build/s3-tools")

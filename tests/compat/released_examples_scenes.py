@@ -43,6 +43,8 @@ SCRIPTS = {
 # os.pidfd_open(), which some builds of Python lack, or a Hugging Face cache without a CACHEDIR.TAG.
 REPLACED = ("tests/support/s3_servers.py", "tests/connect/janitor.py", "tests/runner/pidfds.py",
             "bindings/python/tests/test_files_guide.py")
+# Warnings that a page of the release shows, and whose cause is gone.
+RETIRED_OUTPUT = {"docs/guides/cold-tier.md": "...only this node's key can read its cold tier..."}
 
 # The blocks that are not run, by the reason. Their meshnode commands must still parse, and their
 # make goals must exist.

@@ -9,10 +9,11 @@ import re
 import shutil
 import subprocess
 import sys
+import tarfile
 from pathlib import Path
 
 from support import MESHNODE, ROOT, Place, main
-from working_copies import User, noise
+from working_copies import User, noise, read_tree
 
 sys.path.append(str(Path(ROOT, "tests/support")))
 from s3_servers import Minio  # noqa: E402
@@ -104,6 +105,26 @@ def hand_over(checks, place):
     ben.must("access", "revoke", "d", cy.must("id").out.strip())
 
 
+def release_0_5(checks, place):
+    ada, ben = User(checks, place, "cloud"), User(checks, place, "ben")
+    with tarfile.open(Path(ROOT, "tests/vectors/sharing-0.5.tar.xz")) as archive:
+        archive.extractall(place.folder, [member for member in archive if member.name.split("/")[0]
+                                          in ("cloud", "bucket")], filter="tar")
+    storage = "--storage", place.path("bucket/d")
+    ada.must("storage", "locate", "d", storage[1])
+    finds(ada, "no-recovery-key")
+    ada.must("backup", place.path("backup"))
+    checks.equal(findings(ada), [], "the remedy clears the finding")
+    pins = [(ada.text("d.mesh"), read_tree(ada.d))]
+    ada.push(later := {"later": noise(1, 300_000)})
+    pins.append((ada.text("d.mesh"), later))
+    shutil.rmtree(ada.home)
+    ben.must("restore", place.path("backup"))
+    for pin, tree in pins:
+        ben.write("d.mesh", pin)
+        ben.pulls(tree, *storage)
+
+
 def private_file(checks, place):
     ada = User(checks, place, "ada")
     ada.make({"a": b"a"})
@@ -159,7 +180,7 @@ def test(checks):
         with Place("recovery") as place, Minio("team") as server:
             lost_laptop(checks, place, server.url("d"), server.environment())
         return
-    for case in (lost_laptop, hand_over, private_file, awkward_homes, terminal):
+    for case in (lost_laptop, hand_over, release_0_5, private_file, awkward_homes, terminal):
         with Place("recovery") as place:
             case(checks, place)
 

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "files/backup_record.h"
 #include "files/fetch_queue.h"
 #include "fs/fs.h"
 #include "node/key_rotation.h"
@@ -138,7 +139,9 @@ bool msy_cold_space_holds(struct msy_files_space *own, const struct msy_cstore_i
         return false;
     }
     msy_cold_describe(own->cold, &state);
-    return state.is_scanned && !state.is_scanning;
+    /* If only this disk has the key, the objects are lost with it. */
+    return state.is_scanned && !state.is_scanning &&
+           msy_backup_record_has(own->files->node->folder_fd, own->files->node->id, NULL);
 }
 
 uint64_t msy_cold_space_activity(const struct msy_cold_state *state)

@@ -26,7 +26,7 @@ meshsync_status msy_cold_space_serve(struct msy_files_space *own,
 /* True if the index places the content in the tier, and an attached tier has been scanned. That
  * suffices for a caller that gives up no other copy. */
 bool msy_cold_space_lists(struct msy_files_space *own, const struct msy_cstore_info *info);
-/* True if a peer may rely on the content's copy in the tier. */
+/* True if a peer may rely on the content's copy in the tier. That needs a backup of the key. */
 bool msy_cold_space_holds(struct msy_files_space *own, const struct msy_cstore_info *info);
 /* Returns the bytes that uploads will free, and adds the signs of their progress to *activity. */
 uint64_t msy_cold_space_unsent(struct msy_files_space *own, uint64_t *activity);

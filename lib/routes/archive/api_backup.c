@@ -18,6 +18,7 @@
 #include "archive/content_order.h"
 #include "archive/content_select.h"
 #include "archive/folder_files.h"
+#include "files/backup_record.h"
 #include "files/pack_hooks.h"
 #include "files/settings.h"
 #include "files/spaces.h"
@@ -248,6 +249,31 @@ static bool backup_has_mailboxes(const meshsync_node *node)
     return has;
 }
 
+/* The spaces are listed first, because the backup lacks one that is created meanwhile. */
+static meshsync_status backup_write_recorded(meshsync_node *node, const char *file,
+                                             const struct msy_backup_job *job,
+                                             meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    struct msy_buf lines;
+    msy_buf_init(&lines, &node->alloc, SIZE_MAX / 2);
+    meshsync_status status = msy_backup_record_add(&lines, msy_bytes(node->id, sizeof node->id));
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK && (status = msy_spaces_at(node, i, &space, NULL)) == MESHSYNC_OK;
+         i++) {
+        status = msy_backup_record_add(&lines, msy_bytes(space->id, sizeof space->id));
+    }
+    status = status == MESHSYNC_E_END
+                 ? msy_backup_write(node, file, job, error)
+                 : msy_fail(error, status, "cannot list the spaces: %s", meshsync_strerror(status));
+    if (status == MESHSYNC_OK) {
+        /* A node with a full disk needs its backup most. Without the record, doctor asks again. */
+        (void)msy_backup_record_save(node->folder_fd, msy_buf_bytes(&lines));
+    }
+    msy_buf_fini(&lines);
+    return status;
+}
+
 meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
                                           const meshsync_content_options *options,
                                           meshsync_backup_info *info, meshsync_error *error)
@@ -275,7 +301,7 @@ meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
     }
     archive.is_backup = true;
     archive.was_relay = status == MESHSYNC_OK && backup_has_mailboxes(node);
-    status = status == MESHSYNC_OK ? msy_backup_write(node, file, &job, inner) : status;
+    status = status == MESHSYNC_OK ? backup_write_recorded(node, file, &job, inner) : status;
     status = status == MESHSYNC_OK ? backup_report(&archive, info) : status;
     msy_folder_files_free(&archive);
     return msy_files_archive_end(&archive, status, "backup", error);

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "api/backup.h"
+#include "files/backup_record.h"
 #include "files/sealed_file.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
@@ -343,11 +344,27 @@ static meshsync_status restore_mark(const struct restore *restore, const char *n
     return MESHSYNC_OK;
 }
 
+/* The key of the tier exists elsewhere, in the file that is being restored. */
+static meshsync_status restore_mark_tier(const struct restore *restore)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    struct msy_buf line;
+    msy_sign_public(id, restore->ring->keys.seed);
+    msy_buf_init(&line, restore->alloc, SIZE_MAX / 2);
+    const int failure = msy_backup_record_add(&line, msy_bytes(id, sizeof id)) == MESHSYNC_OK
+                            ? msy_backup_record_save(restore->folder_fd, msy_buf_bytes(&line))
+                            : ENOMEM;
+    msy_buf_fini(&line);
+    return failure == 0
+               ? restore_mark(restore, MSY_COLD_EXPECTED_FILE)
+               : msy_file_fail(&restore->file, failure, "cannot record the backup", restore->error);
+}
+
 static void restore_undo(const struct restore *restore)
 {
     static const char *const names[] = {
-        "data.mdb",        "lock.mdb",        "writer.lock",         "identity.key",
-        MSY_ADDRFILE_NAME, MSY_RESTORED_FILE, MSY_COLD_EXPECTED_FILE};
+        "data.mdb",        "lock.mdb",        "writer.lock",          "identity.key",
+        MSY_ADDRFILE_NAME, MSY_RESTORED_FILE, MSY_COLD_EXPECTED_FILE, MSY_BACKUP_RECORD_FILE};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         (void)unlinkat(restore->folder_fd, names[i], 0); /* Some of these files may not exist. */
     }
@@ -386,7 +403,7 @@ static meshsync_status restore_fill(struct restore *restore)
     }
     status = status == MESHSYNC_OK ? restore_mark(restore, MSY_RESTORED_FILE) : status;
     if (status == MESHSYNC_OK && has_tier) {
-        status = restore_mark(restore, MSY_COLD_EXPECTED_FILE);
+        status = restore_mark_tier(restore);
     }
     status = status == MESHSYNC_OK ? restore_files(restore) : status;
     if (status == MESHSYNC_OK) {

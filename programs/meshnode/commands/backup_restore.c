@@ -10,6 +10,7 @@
 #include "print.h"
 #include "secret/unlock.h"
 #include "streams.h"
+#include "tier/location.h"
 #include "tier/setup.h"
 #include "values/values.h"
 
@@ -36,10 +37,15 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
     const char *name = streams_name(argv[0]);
     int code = streams_begin(ctx, &streams, NULL, argv[0]);
     if (code == CLI_EXIT_DONE) {
+        const bool was_recorded = backup_is_recorded(ctx->node, ctx->dir, NULL);
         code = streams_end(
             ctx, &streams,
             meshsync_node_backup_with(ctx->node, streams.out, &streams.options, &info, &error),
             &error);
+        /* The library cannot know that a stream has failed behind its pipe. */
+        if (code != CLI_EXIT_DONE && code != CLI_EXIT_INCOMPLETE && !was_recorded) {
+            backup_record_remove(ctx->dir);
+        }
     }
     if (code == CLI_EXIT_INCOMPLETE) { /* It has the key of the tier too. */
         cold_tier_after_backup(ctx);

@@ -26,11 +26,11 @@ static void check_cold_state(struct probe *probe, const meshsync_cold_status *co
                         has_url ? "a program other than 'meshnode run' owns the node"
                                 : "the node has no URL for it; set one with --cold-tier");
     }
-    if (has_url && !cold_backup_is_current(probe->subject->node, probe->subject->dir)) {
+    if (!backup_is_recorded(probe->subject->node, probe->subject->dir, NULL)) {
         report_add(report, &probe->origin, FINDING_COLD_NO_BACKUP, NULL,
-                   "no backup has this node's current key, which its cold tier needs");
-        report_evidence(report, "'meshnode backup' has not run since the tier was set or the key "
-                                "was rotated");
+                   "no backup has this node's current key, so its cold tier counts as no copy");
+        report_evidence(report, "peers keep the files that they would hand over; run 'meshnode "
+                                "backup FILE', and keep the file on another machine");
     }
 }
 

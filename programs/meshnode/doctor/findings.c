@@ -50,6 +50,8 @@ static const struct kind {
                             "git -C D update-index -z --force-remove --stdin"},
     [FINDING_RECOVERY_KEY_HERE] = {"recovery-key-here", KIND_SPACE | KIND_LOCAL, "recovery-key",
                                    "ls -l F"},
+    [FINDING_NO_RECOVERY_KEY] = {"no-recovery-key", KIND_SPACE | KIND_LOCAL, "recovery-key",
+                                 "meshnode help backup"},
     [FINDING_OLD_KEY_VALID] = {"old-key-valid", KIND_SPACE, "not-admitted", "M access S"},
     [FINDING_EXPIRED] = {"expired", KIND_ERROR | KIND_LOCAL, "expiring", "date -u"},
     [FINDING_EXPIRING] = {"expiring", KIND_LOCAL, "expiring", "date -u"},

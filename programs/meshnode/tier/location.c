@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps the files cold.url and cold.backup, and the local space _cold; see
- * docs/internals/storage.md. */
+/* Keeps the file cold.url and the local space _cold; see docs/internals/storage.md. */
 #include "tier/location.h"
 
 #include <errno.h>
@@ -11,15 +10,13 @@
 
 #include "audit/local.h"
 #include "daemon/daemon.h"
+#include "files/backup_record.h"
 #include "fs/fs.h"
 
 #define LOCATION_URL "cold.url"
-#define LOCATION_BACKUP "cold.backup"
 #define LOCATION_SPACE "_cold" /* Its existence tells the library that the node has a tier. */
 #define LOCATION_COLLECTION "state"
 #define LOCATION_KEY "url"
-
-enum { LOCATION_ID_BYTES = 2 * MESHSYNC_NODE_ID_BYTES + 1 };
 
 /* Reads a file of one line. Returns 0 or an errno. */
 static int location_read_line(const char *dir, const char *name, char line[COLD_URL_BYTES])
@@ -125,26 +122,17 @@ meshsync_status cold_location_write(meshsync_node *node, const char *dir, const 
                                              : status;
 }
 
-static const char *location_id(meshsync_node *node, char hex[LOCATION_ID_BYTES])
+bool backup_is_recorded(meshsync_node *node, const char *dir, const uint8_t *space)
 {
-    uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
-    (void)meshsync_node_id(node, id); /* Cannot fail on an open node. */
-    meshsync_hex_format(id, sizeof id, hex);
-    return hex;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    const int dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    const bool is_recorded =
+        meshsync_node_id(node, id) == MESHSYNC_OK && msy_backup_record_has(dir_fd, id, space);
+    msy_fs_close(dir_fd);
+    return is_recorded;
 }
 
-meshsync_status cold_backup_note(meshsync_node *node, const char *dir, meshsync_error *error)
+void backup_record_remove(const char *dir)
 {
-    char id[LOCATION_ID_BYTES];
-    return cold_backup_is_current(node, dir)
-               ? MESHSYNC_OK
-               : location_write_line(dir, LOCATION_BACKUP, location_id(node, id), error);
-}
-
-bool cold_backup_is_current(meshsync_node *node, const char *dir)
-{
-    char id[LOCATION_ID_BYTES];
-    char noted[COLD_URL_BYTES];
-    return location_read_line(dir, LOCATION_BACKUP, noted) == 0 &&
-           strcmp(noted, location_id(node, id)) == 0;
+    (void)location_write_line(dir, MSY_BACKUP_RECORD_FILE, "", &(meshsync_error){0});
 }

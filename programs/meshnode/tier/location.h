@@ -21,8 +21,8 @@ meshsync_status cold_location_write(meshsync_node *node, const char *dir, const 
 meshsync_status cold_location_recall(meshsync_node *node, char url[COLD_URL_BYTES],
                                      meshsync_error *error);
 
-/* Notes that a backup has the node's current key. */
-meshsync_status cold_backup_note(meshsync_node *node, const char *dir, meshsync_error *error);
-bool cold_backup_is_current(meshsync_node *node, const char *dir);
+/* True if the last backup has the node's current key, and also the space, unless that is NULL. */
+bool backup_is_recorded(meshsync_node *node, const char *dir, const uint8_t *space);
+void backup_record_remove(const char *dir);
 
 #endif

@@ -67,10 +67,6 @@ int cold_tier_set(struct cli_context *ctx)
     if (!is_off && old[0] != '\0' && strcmp(old, url) != 0) {
         cli_warn(ctx, "the cold tier was %s; the new URL must lead to the same objects", old);
     }
-    if (!is_off && !cold_backup_is_current(ctx->node, ctx->dir)) {
-        cli_warn(ctx, "only this node's key can read its cold tier; run 'meshnode backup FILE', "
-                      "and keep the file on another machine");
-    }
     return CLI_EXIT_DONE;
 }
 
@@ -149,16 +145,10 @@ bool cold_tier_flush(struct cli_context *ctx, uint64_t until_ms, uint64_t *uploa
 
 void cold_tier_after_backup(struct cli_context *ctx)
 {
-    meshsync_error error = {.status = MESHSYNC_OK};
     uint32_t erased = 0;
     if (meshsync_cold_count_erased_spaces(ctx->node, &erased, NULL) == MESHSYNC_OK && erased > 0) {
         cli_warn(ctx, "the cold tier still has objects of an erased space, and a node that is "
                       "restored from this backup will not delete them; run this node until it has");
-    }
-    if (cold_location_exists(ctx->dir) &&
-        cold_backup_note(ctx->node, ctx->dir, &error) != MESHSYNC_OK) {
-        cli_warn(ctx, "the backup is complete, but 'meshnode doctor' will not know of it: %s",
-                 error.message);
     }
 }
 
@@ -166,13 +156,12 @@ bool cold_tier_after_restore(struct cli_context *ctx, meshsync_node *node)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     char url[COLD_URL_BYTES];
-    meshsync_status status = cold_location_recall(node, url, &error);
+    const meshsync_status status = cold_location_recall(node, url, &error);
     if (url[0] != '\0') {
         cli_warn(ctx,
                  "the node kept its files in a cold tier; once the original node has stopped for "
                  "good, get them back with \"meshnode init --cold-tier '%s'\"",
                  url);
-        status = cold_backup_note(node, ctx->dir, &error);
     }
     if (status != MESHSYNC_OK) {
         cli_warn(ctx, "cannot restore the record of the cold tier: %s", error.message);
