@@ -302,6 +302,7 @@ def rotation(world: World) -> None:
     if device.id == device.old_id:
         device.id = device.cli("key rotate")["id"]
     world.record(device, "access", f"key of {device}", "rotated")
+    notify(world, "rotation", device)
 
 
 def encryption(world: World) -> None:

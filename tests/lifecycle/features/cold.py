@@ -20,6 +20,7 @@ class Cold(Feature):
         for device in filter(self.has_state, self.world.devices):
             was_running = bool(device.process)
             device.stop()
+            self.back_up_key(device)
             self.attach(device)
             if was_running:
                 self.world.start(device)
@@ -33,7 +34,15 @@ class Cold(Feature):
     def attach(self, device: Device) -> None:
         device.cli(f"init --cold-tier s3://bucket/{self.prefix(device)}")
 
+    def back_up_key(self, device: Device) -> None:
+        """Lets the tier count as a copy. The file would keep erased values."""
+        reply = device.cli("backup key.backup --no-content --anyway", check=False)
+        expect(f"the backup of the key: {reply.text}", os.path.exists("key.backup"), True)
+        self.shell.remove("key.backup")
+
     def after(self, step: str, device: Device) -> None:
+        if self.has_state(device) and step in ("newcomer", "rotation"):
+            self.back_up_key(device)
         if self.has_state(device) and step in ("newcomer", "restore"):
             if step == "restore" and not self.bucket.list(self.prefix(device)):
                 device.cli("init --cold-tier off")  # It would take the location for a wrong one.
