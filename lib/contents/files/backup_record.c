@@ -8,20 +8,33 @@
 #include <unistd.h>
 
 #include "fs/fs.h"
+#include "secure/crypto.h"
 
-enum { BACKED_LINE_BYTES_MAX = 2 * MESHSYNC_NODE_ID_BYTES + 1 };
+enum { BACKED_LINE_BYTES = 2 * MESHSYNC_NODE_ID_BYTES + 1 };
 
-static meshsync_bytes backed_line(meshsync_bytes id, char line[BACKED_LINE_BYTES_MAX])
+static void backed_spell(const uint8_t bytes[MESHSYNC_NODE_ID_BYTES], char line[BACKED_LINE_BYTES])
 {
-    msy_hex_encode(line, id.data, id.len);
-    line[2 * id.len] = '\n';
-    return msy_bytes(line, 2 * id.len + 1);
+    msy_hex_encode(line, bytes, MESHSYNC_NODE_ID_BYTES);
+    line[BACKED_LINE_BYTES - 1] = '\n';
 }
 
-meshsync_status msy_backup_record_add(struct msy_buf *lines, meshsync_bytes id)
+/* The folder of an encrypted node must not show the ids. */
+static void backed_line(const uint8_t *device, const uint8_t *space, char line[BACKED_LINE_BYTES])
 {
-    char line[BACKED_LINE_BYTES_MAX];
-    return msy_buf_append(lines, line, backed_line(id, line).len);
+    uint8_t hash[MESHSYNC_NODE_ID_BYTES];
+    const meshsync_bytes parts[] = {msy_key_name("meshsync backup record 1"),
+                                    msy_bytes(device, MESHSYNC_NODE_ID_BYTES),
+                                    msy_bytes(space, space != NULL ? MESHSYNC_SPACE_ID_BYTES : 0)};
+    msy_hash(hash, sizeof hash, parts, space != NULL ? 3 : 2);
+    backed_spell(hash, line);
+}
+
+meshsync_status msy_backup_record_add(struct msy_buf *lines, const uint8_t *device,
+                                      const uint8_t *space)
+{
+    char line[BACKED_LINE_BYTES];
+    backed_line(device, space, line);
+    return msy_buf_append(lines, line, sizeof line);
 }
 
 int msy_backup_record_save(int folder_fd, meshsync_bytes lines)
@@ -33,27 +46,17 @@ int msy_backup_record_save(int folder_fd, meshsync_bytes lines)
     return msy_fs_replace(&file, lines);
 }
 
-/* Reads at most `count` lines of the id's length, until one holds the id. */
-static bool backed_find(int fd, meshsync_bytes id, size_t count)
+bool msy_backup_record_has(int folder_fd, const uint8_t *device, const uint8_t *space)
 {
-    char wanted[BACKED_LINE_BYTES_MAX], found[BACKED_LINE_BYTES_MAX];
-    const size_t len = backed_line(id, wanted).len;
-    for (size_t got = 0; count > 0 && msy_fs_read(fd, found, len, &got) == 0 && got == len;
-         count--) {
-        if (memcmp(found, wanted, len) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool msy_backup_record_has(int folder_fd, const uint8_t device[MESHSYNC_NODE_ID_BYTES],
-                           const uint8_t *space)
-{
+    char wanted[BACKED_LINE_BYTES], plain[BACKED_LINE_BYTES], found[BACKED_LINE_BYTES];
     const int fd = openat(folder_fd, MSY_BACKUP_RECORD_FILE, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    const bool has =
-        fd >= 0 && backed_find(fd, msy_bytes(device, MESHSYNC_NODE_ID_BYTES), 1) &&
-        (space == NULL || backed_find(fd, msy_bytes(space, MESHSYNC_SPACE_ID_BYTES), SIZE_MAX));
+    bool has = false;
+    backed_line(device, space, wanted);
+    backed_spell(device, plain); /* Release 0.5 wrote only this line. */
+    for (size_t got = 0; !has && fd >= 0 && msy_fs_read(fd, found, sizeof found, &got) == 0 &&
+                         got == sizeof found;) {
+        has = memcmp(found, wanted, got) == 0 || (space == NULL && memcmp(found, plain, got) == 0);
+    }
     msy_fs_close(fd);
     return has;
 }

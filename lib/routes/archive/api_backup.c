@@ -257,11 +257,11 @@ static meshsync_status backup_write_recorded(meshsync_node *node, const char *fi
     meshsync_space *space = NULL;
     struct msy_buf lines;
     msy_buf_init(&lines, &node->alloc, SIZE_MAX / 2);
-    meshsync_status status = msy_backup_record_add(&lines, msy_bytes(node->id, sizeof node->id));
+    meshsync_status status = msy_backup_record_add(&lines, node->id, NULL);
     for (uint32_t i = 0;
          status == MESHSYNC_OK && (status = msy_spaces_at(node, i, &space, NULL)) == MESHSYNC_OK;
          i++) {
-        status = msy_backup_record_add(&lines, msy_bytes(space->id, sizeof space->id));
+        status = msy_backup_record_add(&lines, node->id, space->id);
     }
     status = status == MESHSYNC_E_END
                  ? msy_backup_write(node, file, job, error)

@@ -351,7 +351,7 @@ static meshsync_status restore_mark_tier(const struct restore *restore)
     struct msy_buf line;
     msy_sign_public(id, restore->ring->keys.seed);
     msy_buf_init(&line, restore->alloc, SIZE_MAX / 2);
-    const int failure = msy_backup_record_add(&line, msy_bytes(id, sizeof id)) == MESHSYNC_OK
+    const int failure = msy_backup_record_add(&line, id, NULL) == MESHSYNC_OK
                             ? msy_backup_record_save(restore->folder_fd, msy_buf_bytes(&line))
                             : ENOMEM;
     msy_buf_fini(&line);

@@ -206,8 +206,7 @@ static void hub_record_backup(void)
     const int fd = open(sites[HUB].path, O_PATH | O_DIRECTORY | O_CLOEXEC);
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_buf_init(&line, &alloc, 1024);
-    assert_int_equal(msy_backup_record_add(&line, msy_bytes(sites[HUB].id, sizeof sites[HUB].id)),
-                     MESHSYNC_OK);
+    assert_int_equal(msy_backup_record_add(&line, sites[HUB].id, NULL), MESHSYNC_OK);
     assert_int_equal(msy_backup_record_save(fd, msy_buf_bytes(&line)), 0);
     msy_buf_fini(&line);
     assert_int_equal(close(fd), 0);
