@@ -8,8 +8,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "files/backup_record.h"
-
 struct objects objects;
 static meshsync_error error;
 
@@ -198,26 +196,11 @@ int objects_setup(void **state)
     return mkdir(objects.path, 0700);
 }
 
-/* Lets the tier count as a copy. A real backup would add requests, which some tests count. */
-static void hub_record_backup(void)
-{
-    struct msy_alloc alloc;
-    struct msy_buf line;
-    const int fd = open(sites[HUB].path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    msy_alloc_init(&alloc, NULL, NULL, 0);
-    msy_buf_init(&line, &alloc, 1024);
-    assert_int_equal(msy_backup_record_add(&line, sites[HUB].id, NULL), MESHSYNC_OK);
-    assert_int_equal(msy_backup_record_save(fd, msy_buf_bytes(&line)), 0);
-    msy_buf_fini(&line);
-    assert_int_equal(close(fd), 0);
-}
-
 void hub_open(void)
 {
     site_close(HUB);
     objects.is_cancelled = false;
     site_open(HUB);
-    hub_record_backup();
 }
 
 void hub_clean(uint64_t flags)

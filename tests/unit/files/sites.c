@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/entropy.h"
+#include "files/backup_record.h"
 
 struct site sites[SITES];
 const meshsync_content_options patient = {.size = sizeof patient, .timeout_ms = 3 * API_WAIT_MS};
@@ -89,12 +90,28 @@ void sites_check_file(const char *path, uint64_t seed, size_t len)
     assert_int_equal(fclose(file), 0);
 }
 
+/* Lets the tier count as a copy. A real backup would add requests, which some tests count. */
+static void site_record_backup(const struct site *own)
+{
+    struct msy_alloc alloc;
+    struct msy_buf line;
+    const int fd = open(own->path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&line, &alloc, 1024);
+    assert_int_equal(msy_backup_record_add(&line, own->id, NULL), MESHSYNC_OK);
+    assert_int_equal(msy_backup_record_save(fd, msy_buf_bytes(&line)), 0);
+    msy_buf_fini(&line);
+    assert_int_equal(close(fd), 0);
+}
+
 static void site_start(struct site *own)
 {
     API_OK(meshsync_node_id(own->node, own->id));
     if (own->options.mode == MESHSYNC_MODE_WRITE) {
-        API_OK(own->tier != NULL ? meshsync_cold_attach(own->node, own->tier, &error)
-                                 : MESHSYNC_OK);
+        if (own->tier != NULL) {
+            site_record_backup(own);
+            API_OK(meshsync_cold_attach(own->node, own->tier, &error));
+        }
         API_OK(meshsync_node_start(own->node, &error));
         API_OK(meshsync_node_listen(own->node, "127.0.0.1:0", own->address, &error));
     }
