@@ -166,3 +166,20 @@ meshsync_status msy_clock_recover_tick(struct msy_replica *replica)
     }
     return right ? recover_all(replica) : recover_suspect(replica);
 }
+
+meshsync_status msy_clock_hear_storage(struct msy_replica *replica,
+                                       const struct msy_space_state *space, uint64_t storage_ms)
+{
+    const uint64_t off_ms =
+        storage_ms > replica->now_ms ? storage_ms - replica->now_ms : replica->now_ms - storage_ms;
+    uint64_t stamp = 0;
+    replica->storage_at_least_ms = storage_ms;
+    replica->storage_space = space->first;
+    if (off_ms > replica->clock_ahead_ms_max || !space->has_own ||
+        replica->now_ms < replica->ahead_at_ms) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_skew_timestamp(replica, space->number, &space->own.last, &stamp);
+    return status == MESHSYNC_OK && stamp > msy_skew_limit(replica) ? recover_all(replica) : status;
+}

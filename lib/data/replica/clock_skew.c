@@ -4,6 +4,7 @@
  * tells the peers to accept the change earlier (docs/internals/design.md). */
 #include "replica/clock_skew.h"
 
+#include "access/storage_record.h"
 #include "base/path_encoding.h"
 #include "replica/clock_held.h"
 #include "replica/common.h"
@@ -240,10 +241,19 @@ static struct msy_vouched *skew_find(struct msy_replica *replica, uint32_t space
     return NULL;
 }
 
-bool msy_skew_vouched(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip)
+/* Each envelope of a storage builds on the earlier ones, so one held change would stop all its
+ * readers. The members' peers must not hold what those have accepted. */
+bool msy_skew_holds(struct msy_replica *replica, const struct msy_space_state *space,
+                    const struct msy_tip *tip, uint64_t hlc)
 {
-    const struct msy_vouched *vouched = skew_find(replica, space, &tip->actor);
-    return vouched != NULL && tip->seq <= vouched->seq;
+    if (!msy_hlc_too_far(&replica->hlc, hlc, msy_replica_accept_ms(replica),
+                         replica->clock_ahead_ms_max)) {
+        return false;
+    }
+    const struct msy_vouched *vouched = skew_find(replica, space->number, &tip->actor);
+    return (vouched == NULL || tip->seq > vouched->seq) &&
+           replica->storage_space != space->first &&
+           !msy_storage_mentioned(replica->alloc, replica->txn, space->first);
 }
 
 /* Records that a device has vouched for the timestamp of the change `tip`. Also schedules a retry

@@ -25,8 +25,10 @@ meshsync_status msy_skew_collect(struct msy_replica *replica, const struct msy_s
  * `tip`. */
 meshsync_status msy_skew_vouch(struct msy_replica *replica, struct msy_request *request,
                                const struct msy_tip *tip);
-/* Returns true if a device has vouched for the timestamp of the change `tip`. */
-bool msy_skew_vouched(struct msy_replica *replica, uint32_t space, const struct msy_tip *tip);
+/* Returns true if the change `tip` must wait for its timestamp `hlc`: it is future-dated, no device
+ * has vouched for it, and the space has never had a storage. */
+bool msy_skew_holds(struct msy_replica *replica, const struct msy_space_state *space,
+                    const struct msy_tip *tip, uint64_t hlc);
 /* Processes the vouching records in replica->change. If a record refers to a change that is not
  * stored yet, sets *missing to the tip of that change. The missing change must be applied first. If
  * nothing is missing, missing->seq is 0. */

@@ -393,8 +393,10 @@ meshsync_status msy_replica_is_member(struct msy_replica *replica,
 
 uint64_t msy_replica_accept_ms(const struct msy_replica *replica)
 {
-    return replica->now_ms > replica->peers_at_least_ms ? replica->now_ms
-                                                        : replica->peers_at_least_ms;
+    const uint64_t others_ms = replica->peers_at_least_ms > replica->storage_at_least_ms
+                                   ? replica->peers_at_least_ms
+                                   : replica->storage_at_least_ms;
+    return replica->now_ms > others_ms ? replica->now_ms : others_ms;
 }
 
 bool msy_replica_is_ahead(const struct msy_replica *replica)

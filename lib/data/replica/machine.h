@@ -303,6 +303,8 @@ struct msy_replica {
     uint64_t now_ms;
     uint64_t peers_at_least_ms; /* Lower bound on the peers' time, or 0 if unknown. */
     uint64_t peers_at_most_ms;
+    uint64_t storage_at_least_ms; /* The last time that a storage showed, or 0. */
+    uint32_t storage_space;       /* Its space, which may not have the storage's record yet. */
     uint64_t assertions; /* Number of failed assertions in the process when the replica opened. */
     struct msy_hlc hlc;
     uint64_t lsn_last;

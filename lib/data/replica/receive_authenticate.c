@@ -506,9 +506,7 @@ static meshsync_status receive_gate(struct msy_replica *replica, struct msy_spac
     if (!member) {
         return receive_wait(replica, space, item, MSY_PENDING_MEMBER, NULL, 0);
     }
-    if (msy_hlc_too_far(&replica->hlc, header->hlc, msy_replica_accept_ms(replica),
-                        replica->clock_ahead_ms_max) &&
-        !msy_skew_vouched(replica, space->number, &item->tip)) {
+    if (msy_skew_holds(replica, space, &item->tip, header->hlc)) {
         uint64_t until_ms = msy_hlc_ms(header->hlc) - replica->clock_ahead_ms_max;
         return receive_hold(replica, space, item, NULL, until_ms);
     }

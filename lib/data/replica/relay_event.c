@@ -3,7 +3,9 @@
 #include "replica/relay_event.h"
 
 #include "access/relay_record.h"
+#include "access/storage_record.h"
 #include "log/log.h"
+#include "replica/clock_recover.h"
 #include "replica/common.h"
 #include "replica/refusal_note.h"
 
@@ -21,6 +23,8 @@ meshsync_status msy_relay_event(struct msy_replica *replica, struct msy_space_st
         replica->note_written = true;
         space->redactions_proven = false;
         status = msy_unproven_write(replica->txn, space->row.id, &all);
+    } else if (bytes.len == MSY_STORAGE_TIME_BYTES && bytes.data[0] == MSY_STORAGE_TIME) {
+        status = msy_clock_hear_storage(replica, space, msy_get_be64(bytes.data + 1));
     } else if (bytes.len > 0) {
         replica->note_written = true;
         status = msy_relay_row_put(replica->txn, space->first, (enum msy_relay_row)bytes.data[0],

@@ -12,8 +12,8 @@
 
 struct history_row {
     struct msy_wc_tag tag;
-    uint64_t hlc;
-    bool is_spared;
+    uint64_t hlc, depth;
+    bool is_spared, is_detached;
 };
 struct history_rows {
     struct history_row *at;
@@ -38,6 +38,29 @@ static int history_by_age(const void *first, const void *second)
     const struct history_row *a = first;
     const struct history_row *b = second;
     return a->hlc != b->hlc ? (a->hlc < b->hlc ? 1 : -1) : strcmp(a->tag.name, b->tag.name);
+}
+
+static int history_by_depth(const void *first, const void *second)
+{
+    const struct history_row *a = first;
+    const struct history_row *b = second;
+    return a->depth != b->depth ? (a->depth < b->depth ? 1 : -1) : history_by_age(a, b);
+}
+
+/* A version from a fast clock must not count as newer than its successors, or a prune would keep
+ * it in their place. */
+static void history_sort(struct history_rows *versions)
+{
+    uint64_t successor_hlc = UINT64_MAX;
+    qsort(versions->at, versions->count, sizeof *versions->at, history_by_depth);
+    for (uint32_t i = 0; i < versions->count; i++) {
+        struct history_row *row = &versions->at[i];
+        if (!row->is_detached) {
+            row->hlc = row->hlc < successor_hlc ? row->hlc : successor_hlc - 1;
+            successor_hlc = row->hlc > 0 ? row->hlc : 1;
+        }
+    }
+    qsort(versions->at, versions->count, sizeof *versions->at, history_by_age);
 }
 
 static int history_by_digest(const void *row, const void *digest)
@@ -75,6 +98,8 @@ static meshsync_status history_add(struct history *history, const struct msy_wc_
     }
     memcpy(row.tag.name, tag->name, sizeof tag->name);
     row.hlc = version->hlc;
+    row.depth = version->depth;
+    row.is_detached = version->is_detached;
     row.is_spared = version->is_detached || version->tag[0] != '\0';
     rows->at[rows->count++] = row;
     return msy_wc_tick(call);
@@ -103,8 +128,7 @@ static meshsync_status history_read(struct history *history)
         status = history_add(history, &tag);
     }
     if (history->versions.count > 0) {
-        qsort(history->versions.at, history->versions.count, sizeof(struct history_row),
-              history_by_age);
+        history_sort(&history->versions);
     }
     if (history->names.count > 0) {
         qsort(history->names.at, history->names.count, sizeof(struct history_row), history_by_name);

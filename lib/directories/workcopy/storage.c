@@ -14,6 +14,7 @@
 #include "storage/pack_tags.h"
 #include "storage/packs.h"
 #include "storage/state.h"
+#include "storage/storage_time.h"
 #include "workcopy/manifest.h"
 #include "workcopy/report.h"
 #include "workcopy/scan.h"
@@ -84,6 +85,10 @@ meshsync_status msy_wc_storage_read(struct msy_wc_call *call)
         return MESHSYNC_OK;
     }
     if (status == MESHSYNC_OK) {
+        meshsync_error warning;
+        if (msy_storage_time_warns(storage->session, &warning)) {
+            msy_wc_note(call, "%s", warning.message);
+        }
         call->has_synced = storage->is_read = true;
         status = msy_packs_new(storage->session, &storage->packs, call->error);
         if (status == MESHSYNC_OK) {

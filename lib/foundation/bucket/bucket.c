@@ -18,9 +18,10 @@ struct msy_bucket {
     struct msy_alloc *alloc, own_alloc;
     char prefix[BUCKET_KEY_BYTES + 1]; /* Empty, or ends with a slash. */
     int cancel_fd;                     /* Stays readable once it is cancelled. */
-    pthread_mutex_t lock;              /* Guards the next three members and `taken`. */
+    pthread_mutex_t lock;              /* Guards the members from here to `taken`. */
     pthread_cond_t released;
-    bool cancelled;
+    bool cancelled, has_clock;
+    int64_t clock_offset_ms;
     struct bucket_counters counters;
     bool taken[BUCKET_CALLS_MAX];
     struct worker workers[BUCKET_CALLS_MAX];
@@ -146,6 +147,13 @@ static struct worker *bucket_take(struct msy_bucket *bucket)
 static void bucket_release(struct msy_bucket *bucket, struct worker *worker)
 {
     (void)pthread_mutex_lock(&bucket->lock);
+    /* The date of a long transfer is stale when it ends. */
+    if (worker->request.operation == BUCKET_LIST && worker->reply.date_ms != 0) {
+        struct timespec now = {.tv_sec = 0};
+        (void)clock_gettime(CLOCK_REALTIME, &now);
+        bucket->clock_offset_ms = (int64_t)worker->reply.date_ms - (int64_t)now.tv_sec * 1000;
+        bucket->has_clock = true;
+    }
     bucket->counters.requests += worker->reply.requests;
     bucket->counters.retries += worker->reply.retries;
     bucket->counters.throttled += worker->reply.throttled;
@@ -163,6 +171,7 @@ struct bucket_call {
     void *output;
     size_t len;  /* Becomes the length of the output. */
     char *token; /* A listing's BUCKET_TOKEN_BYTES, which the reply's replace; or NULL. */
+    uint64_t modified_ms; /* Set from the reply. */
 };
 
 static meshsync_status bucket_call_on(struct msy_bucket *bucket, struct worker *worker,
@@ -194,6 +203,7 @@ static meshsync_status bucket_call_on(struct msy_bucket *bucket, struct worker *
     if (status == MESHSYNC_E_IO && worker->reply.outage != 0) {
         return msy_fail(error, MESHSYNC_E_UNREACHABLE, "%s", worker->reply.error.message);
     }
+    call->modified_ms = status == MESHSYNC_OK ? worker->reply.modified_ms : 0;
     if (status == MESHSYNC_OK && call->output != NULL) {
         call->len = (size_t)worker->reply.len;
         memcpy(call->output, worker->memory, call->len);
@@ -305,6 +315,30 @@ meshsync_status msy_bucket_list_deleted(const meshsync_cold_tier *backend, const
     return !msy_bucket_is_backend(backend)
                ? MESHSYNC_OK
                : bucket_pages(backend->user, BUCKET_LIST_DELETED, prefix, visit, user, error);
+}
+
+bool msy_bucket_clock_offset(const meshsync_cold_tier *backend, int64_t *offset_ms)
+{
+    struct msy_bucket *bucket = backend->user;
+    if (!msy_bucket_is_backend(backend)) {
+        return false;
+    }
+    (void)pthread_mutex_lock(&bucket->lock);
+    const bool has_clock = bucket->has_clock;
+    *offset_ms = bucket->clock_offset_ms;
+    (void)pthread_mutex_unlock(&bucket->lock);
+    return has_clock;
+}
+
+meshsync_status msy_bucket_modified(const meshsync_cold_tier *backend, const char *name,
+                                    uint64_t *unix_ms, meshsync_error *error)
+{
+    uint8_t byte = 0;
+    struct bucket_call call = {
+        .operation = BUCKET_GET, .name = name, .output = &byte, .len = sizeof byte};
+    const meshsync_status status = bucket_call(backend->user, &call, error);
+    *unix_ms = call.modified_ms;
+    return status;
 }
 
 static void bucket_cancel_calls(void *bucket)

@@ -66,6 +66,12 @@ bool msy_bucket_is_backend(const meshsync_cold_tier *backend);
 meshsync_status msy_bucket_list_deleted(const meshsync_cold_tier *backend, const char *prefix,
                                         meshsync_cold_listed_fn visit, void *user,
                                         meshsync_error *error);
+/* Gets the server's clock minus this machine's, as the last listing showed it. Returns false if the
+ * backend is no bucket, or no listing had a date. Makes no request. */
+bool msy_bucket_clock_offset(const meshsync_cold_tier *backend, int64_t *offset_ms);
+/* Gets the time at which a bucket received an object, or 0 if its server does not say. */
+meshsync_status msy_bucket_modified(const meshsync_cold_tier *backend, const char *name,
+                                    uint64_t *unix_ms, meshsync_error *error);
 struct bucket_counters msy_bucket_counters(struct msy_bucket *bucket);
 
 #endif

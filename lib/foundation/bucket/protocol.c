@@ -28,7 +28,7 @@ bool msy_bucket_reply_read(const void *message, size_t len, const struct bucket_
     }
     memcpy(reply, message, len);
     return reply->protocol == BUCKET_PROTOCOL && reply->len <= request->len &&
-           reply->error.status <= MESHSYNC_OK && TERMINATED(reply->error.message) &&
+           reply->date_ms <= BUCKET_TIME_MS_MAX && reply->error.status <= MESHSYNC_OK && TERMINATED(reply->error.message) &&
            TERMINATED(reply->token);
 }
 

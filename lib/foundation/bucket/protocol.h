@@ -11,13 +11,15 @@
 #include "bucket/url.h"
 
 enum {
-    BUCKET_PROTOCOL = 2,       /* The two programs may come from different packages. */
+    BUCKET_PROTOCOL = 3,       /* The two programs may come from different packages. */
     BUCKET_TOKEN_BYTES = 4096, /* A continuation token may hold an encrypted key. */
     BUCKET_MARK_BYTES = 33,
     BUCKET_PARTS_MAX = 10000,            /* S3's limit. */
     BUCKET_PAGE_BYTES = 2 * 1024 * 1024, /* Holds a page of 1,000 keys of the greatest length. */
     BUCKET_HEARTBEAT_MS = 5000
 };
+
+#define BUCKET_TIME_MS_MAX (UINT64_C(1) << 47) /* Half the range of a change's timestamp. */
 
 /* `len` is a number of bytes at the start of the shared memory. */
 enum bucket_operation {
@@ -51,6 +53,8 @@ struct bucket_reply {
     uint32_t equal_parts; /* 1 if BUCKET_BEGIN found that the parts must have one size. */
     uint64_t len;
     uint64_t object_bytes; /* The size of the whole object, if BUCKET_GET read any of it. */
+    uint64_t date_ms;      /* The Date of the last response in Unix ms, or 0. */
+    uint64_t modified_ms;  /* Its Last-Modified, or 0. */
     meshsync_error error;  /* Its status is the result. */
     char token[BUCKET_TOKEN_BYTES];
 };

@@ -17,9 +17,12 @@
 
 enum {
     DIRECTORY_NAME_BYTES = 256 + 32,
+    DIRECTORY_TEMPORARY_BYTES = 32 + 1,
     DIRECTORY_TRIES_MAX = 8, /* Each sweep by another member costs a put one try. */
     DIRECTORY_FUSE_MAGIC = 0x65735546
 };
+
+#define DIRECTORY_SECONDS_MAX (INT64_C(1) << 37) /* Within the range of a change's timestamp. */
 
 /* The open directories above an object. A name has at most one slash. */
 struct directory_at {
@@ -96,14 +99,20 @@ static void directory_close(const struct directory_at *at)
     msy_fs_close(at->root_fd);
 }
 
-static int directory_write(const struct directory_at *at, int temporary_fd, meshsync_bytes bytes)
+/* Creates a file with a random name. `name` must be all zeros. */
+static int directory_temporary(int temporary_fd, char name[DIRECTORY_TEMPORARY_BYTES])
 {
     const struct msy_entropy entropy = msy_crypto_entropy();
-    uint8_t random[16];
-    char name[2 * sizeof random + 1] = "";
+    uint8_t random[DIRECTORY_TEMPORARY_BYTES / 2];
     entropy.fill(entropy.user, random, sizeof random);
     msy_hex_encode(name, random, sizeof random);
-    const int fd = openat(temporary_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    return openat(temporary_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+}
+
+static int directory_write(const struct directory_at *at, int temporary_fd, meshsync_bytes bytes)
+{
+    char name[DIRECTORY_TEMPORARY_BYTES] = "";
+    const int fd = directory_temporary(temporary_fd, name);
     if (fd < 0) {
         return errno;
     }
@@ -237,6 +246,48 @@ bool msy_directory_has_weak_listings(const char *path)
     return msy_fs_remote(path) != NULL ||
            (statfs(path, &found) == 0 && found.f_type == DIRECTORY_FUSE_MAGIC &&
             stat(path, &root) == 0 && major(root.st_dev) == 0);
+}
+
+/* Some mounts have no times, and report 0. */
+static uint64_t directory_modified_ms(const struct stat *found)
+{
+    return found->st_mtim.tv_sec > 0 && found->st_mtim.tv_sec < DIRECTORY_SECONDS_MAX
+               ? (uint64_t)found->st_mtim.tv_sec * 1000 + (uint64_t)found->st_mtim.tv_nsec / 1000000
+               : 0;
+}
+
+uint64_t msy_directory_now_ms(const char *path)
+{
+    struct directory_at at;
+    struct stat found;
+    char name[DIRECTORY_TEMPORARY_BYTES] = "";
+    uint64_t now_ms = 0;
+    const int fd = directory_open(path, "unfinished/", false, &at) == 0
+                       ? directory_temporary(at.fd, name)
+                       : -1;
+    if (fd >= 0) {
+        now_ms = fstat(fd, &found) == 0 ? directory_modified_ms(&found) : 0;
+        msy_fs_close(fd);
+        (void)unlinkat(at.fd, name, 0);
+    }
+    directory_close(&at);
+    return now_ms;
+}
+
+meshsync_status msy_directory_modified(const char *path, const char *name, uint64_t *unix_ms,
+                                       meshsync_error *error)
+{
+    struct directory_at at;
+    struct stat found;
+    int failure = directory_open(path, name, false, &at);
+    *unix_ms = 0;
+    if (failure == 0 && fstatat(at.fd, at.leaf, &found, AT_SYMLINK_NOFOLLOW) == 0) {
+        *unix_ms = directory_modified_ms(&found);
+    } else if (failure == 0) {
+        failure = errno;
+    }
+    directory_close(&at);
+    return directory_fail(path, "read", name, failure == ENOENT ? 0 : failure, error);
 }
 
 struct directory_sweep {

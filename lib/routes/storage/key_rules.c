@@ -3,6 +3,7 @@
 #include "storage/key_rules.h"
 
 #include "secure/aead.h"
+#include "storage/storage_time.h"
 
 struct msy_known_key *msy_keys_find(const struct msy_storage_ledger *ledger, meshsync_bytes prefix)
 {
@@ -73,14 +74,20 @@ static meshsync_status rules_list(struct msy_storage *storage, uint64_t now_ms)
     return status;
 }
 
-/* Rule 5: the last expiry time that has passed for a member. */
-static uint64_t rules_expired_ms(const struct msy_storage_state *state)
+/* Rule 5: the last expiry time that has passed for a member, unless both this machine and the
+ * storage show that the member's clock was ahead. */
+static uint64_t rules_expired_ms(const struct msy_storage *storage, uint64_t now_ms)
 {
+    const struct msy_storage_state *state = storage->state;
+    const meshsync_node *node = storage->space->node;
+    const uint64_t later_ms = state->clock_offset_ms < 0 ? msy_node_unix_ms(node) : now_ms;
+    const uint64_t most_ms =
+        state->has_time ? later_ms + node->options.clock_ahead_ms_max : UINT64_MAX;
     const struct msy_known_key *keys = (const void *)state->ledger.keys.data;
     uint64_t last_ms = 0;
     for (size_t i = 0; i < state->ledger.keys.len / sizeof *keys; i++) {
         const uint64_t at_ms = msy_get_be64(keys[i].record.expired_ms);
-        if (keys[i].is_accepted != 0 && at_ms > last_ms &&
+        if (keys[i].is_accepted != 0 && at_ms > last_ms && at_ms <= most_ms &&
             msy_relay_view_may(&state->view, keys[i].record.creator, 0)) {
             last_ms = at_ms;
         }
@@ -192,10 +199,10 @@ static meshsync_status rules_export(struct msy_storage *storage)
 
 meshsync_status msy_keys_judge(struct msy_storage *storage)
 {
-    const uint64_t now_ms = msy_node_unix_ms(storage->space->node);
+    const uint64_t now_ms = msy_storage_now_ms(storage);
     meshsync_status status = rules_list(storage, now_ms);
     status = status == MESHSYNC_OK ? rules_accept(storage) : status;
-    const uint64_t expired_ms = rules_expired_ms(storage->state);
+    const uint64_t expired_ms = rules_expired_ms(storage, now_ms);
     status =
         status == MESHSYNC_OK && expired_ms > now_ms ? rules_list(storage, expired_ms) : status;
     if (status != MESHSYNC_OK) {

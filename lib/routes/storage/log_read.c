@@ -10,6 +10,7 @@
 #include "storage/key_rules.h"
 #include "storage/log_envelope.h"
 #include "storage/marker.h"
+#include "storage/storage_time.h"
 
 enum {
     SCAN_ROUNDS_MAX = 32, /* Each further round needs another member's compaction. */
@@ -375,6 +376,9 @@ static meshsync_status scan_run(struct log_scan *scan, meshsync_error *error)
     bool has_other_keys = false, was_whole = false;
     for (int round = 0; round < SCAN_ROUNDS_MAX; round++) {
         meshsync_status status = scan_list(scan, error);
+        if (status == MESHSYNC_OK && round == 0 && !state->has_read) {
+            status = msy_storage_time_read(scan->storage, error);
+        }
         const bool is_fresh = state->ledger.held.news.count == 0;
         const bool is_steady = round > 0 && !scan->has_lost;
         if (status != MESHSYNC_OK ||

@@ -10,6 +10,7 @@
 #include "node/private_files.h"
 #include "secure/keyring.h"
 #include "storage/key_rules.h"
+#include "storage/storage_time.h"
 
 meshsync_status msy_storage_find(meshsync_space *space, struct msy_storage_place *place,
                                  meshsync_error *error)
@@ -314,6 +315,10 @@ meshsync_status msy_storage_get(struct msy_storage *storage, const char *name, u
 meshsync_status msy_storage_put(struct msy_storage *storage, const char *name, meshsync_bytes bytes,
                                 meshsync_error *error)
 {
+    meshsync_error warning;
+    if (msy_storage_time_warns(storage, &warning)) {
+        msy_node_alarm(storage->space->node, storage->space->number, &warning);
+    }
     meshsync_status status = state_tick(storage, error);
     status = status == MESHSYNC_OK ? storage->backend.put(storage->backend.user, name, bytes, error)
                                    : status;

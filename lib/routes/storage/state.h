@@ -43,6 +43,10 @@ struct msy_storage_state {
     bool defers_outcome;     /* A visit stores only its final result. */
     meshsync_error unusable; /* Why the last read could not use an envelope, or else OK. */
 
+    /* See storage_time.h. The offset is the storage's clock minus this machine's, or 0. */
+    bool has_time, has_warned_of_clock;
+    int64_t clock_offset_ms;
+
     const uint8_t *recovery_seed; /* If set, it opens key objects in place of a ticket. */
     meshsync_error erasure_delay; /* See msy_packs_erase(). */
 };

@@ -3,6 +3,7 @@
 #include "ipc/validate.h"
 
 #include "access/relay_record.h"
+#include "access/storage_record.h"
 #include "base/path_encoding.h"
 #include "node/common.h"
 #include "wire/change.h"
@@ -109,6 +110,8 @@ meshsync_status msy_share_validate(struct msy_work *work, meshsync_error *error)
     }
     if (work->event.type == MSY_REPLICA_RELAY && work->event.bytes.len > 0 &&
         work->event.bytes.data[0] != MSY_RELAY_DOUBT &&
+        (work->event.bytes.data[0] != MSY_STORAGE_TIME ||
+         work->event.bytes.len != MSY_STORAGE_TIME_BYTES) &&
         (work->event.bytes.data[0] < MSY_STORAGE_ROW_TICKET ||
          work->event.bytes.data[0] > MSY_STORAGE_ROW_FILES)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the owner refused an unknown local row");

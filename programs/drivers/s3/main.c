@@ -12,6 +12,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/date.h"
 #include "drivers/common/driver.h"
 #include "drivers/s3/client.h"
 #include "drivers/s3/parent.h"
@@ -129,6 +130,14 @@ static int print_settings(struct s3_client *client, const char *url)
     return failed;
 }
 
+/* Returns 0 unless the last response has a usable time in this header. */
+static uint64_t response_time_ms(struct s3_client *client, enum s3_field field)
+{
+    uint64_t ms = 0;
+    return msy_date_parse(s3_field(&client->response, field), &ms) && ms <= BUCKET_TIME_MS_MAX ? ms
+                                                                                               : 0;
+}
+
 int main(int argc, char **argv)
 {
     static struct s3_client client;
@@ -152,6 +161,8 @@ int main(int argc, char **argv)
         map_memory(&client, memory_fd);
         client.reply = (struct bucket_reply){.protocol = BUCKET_PROTOCOL};
         client.reply.error.status = operations[client.request.operation](&client);
+        client.reply.date_ms = response_time_ms(&client, S3_DATE);
+        client.reply.modified_ms = response_time_ms(&client, S3_LAST_MODIFIED);
         if (send(STDIN_FILENO, &client.reply, sizeof client.reply, MSG_NOSIGNAL) < 0) {
             break;
         }

@@ -12,6 +12,7 @@ enum s3_field {
     /* Headers. */
     S3_ETAG,
     S3_DATE,
+    S3_LAST_MODIFIED,
     S3_CONTENT_LENGTH,
     S3_CONTENT_RANGE,
     S3_BUCKET_REGION,
