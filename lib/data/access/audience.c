@@ -47,11 +47,12 @@ static void audience_set_guest(struct msy_party *party, const struct msy_perms *
     const uint64_t expires_ms = perms->records[ticket->made - 1].time_ms;
     memcpy(party->sponsor, perms->devices[issuer], sizeof party->sponsor);
     party->is_guest = true;
-    party->is_late = (expires_ms != 0 && expires_ms <= now_ms) ||
-                     !perms->answers[issuer].now.member ||
-                     !msy_guests_authorized(perms, perms->keys[key]) ||
-                     msy_guests_has(perms, MSY_GUESTS_LATE, party->key) ||
-                     (party->is_excluded && ticket->withdrawn != 0);
+    const bool is_cut_off = !perms->answers[issuer].now.member ||
+                            !msy_guests_authorized(perms, perms->keys[key]) ||
+                            msy_guests_has(perms, MSY_GUESTS_LATE, party->key) ||
+                            (party->is_excluded && ticket->withdrawn != 0);
+    party->is_late = is_cut_off || (expires_ms != 0 && expires_ms <= now_ms);
+    party->expires_ms = is_cut_off ? 0 : expires_ms;
 }
 
 static meshsync_status audience_add_device(struct msy_audience *audience, struct msy_perms *perms,

@@ -10,6 +10,7 @@
 struct msy_party {
     uint8_t key[32];
     uint8_t sponsor[32]; /* The device that issued the ticket or admitted this one, or zeros. */
+    uint64_t expires_ms; /* Of a guest's ticket, if nothing else has closed it; or 0. */
     bool is_ticket, is_read_key;
     bool may_write;      /* Values or tags. */
     bool is_excluded;    /* A former member or a closed ticket. */

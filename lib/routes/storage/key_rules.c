@@ -102,6 +102,16 @@ meshsync_status msy_keys_confirm(struct msy_storage_state *state, const uint8_t 
                : msy_buf_append(&state->ledger.confirmed, device, 32);
 }
 
+uint64_t msy_keys_deadline_ms(const struct msy_storage_state *state, const uint8_t device[32])
+{
+    const struct msy_party *party = msy_audience_find(&state->audience, device);
+    if (party == NULL || party->is_confirmed || party->has_ticket_key) {
+        return 0;
+    }
+    const struct msy_party *sponsor = msy_audience_find(&state->audience, party->sponsor);
+    return sponsor == NULL || sponsor->is_confirmed ? party->expires_ms : 0;
+}
+
 /* Returns true if that is news. A mention of a ticket confirms no device that has taken its key. */
 static bool rules_confirm_each(const struct msy_audience *audience, meshsync_bytes keys)
 {

@@ -17,6 +17,9 @@ bool msy_keys_trusts(const struct msy_storage_state *state, const uint8_t device
 meshsync_status msy_keys_has_causes(const struct msy_storage *storage,
                                     const struct msy_key_manifest *manifest, bool *has);
 meshsync_status msy_keys_confirm(struct msy_storage_state *state, const uint8_t device[32]);
+/* Rule 6: returns the expiry time by which an unconfirmed guest had to reach the storage, or 0 if
+ * no time can confirm the device. */
+uint64_t msy_keys_deadline_ms(const struct msy_storage_state *state, const uint8_t device[32]);
 
 static inline bool msy_party_gets_keys(const struct msy_party *party)
 {
