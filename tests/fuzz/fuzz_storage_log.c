@@ -25,6 +25,8 @@ static void fuzz_manifest(meshsync_bytes input, struct msy_buf *out)
     struct msy_cursor in;
     msy_cursor_init(&in, input);
     if (msy_key_manifest_read(&in, &manifest)) {
+        const struct msy_sealed_header *header = msy_key_manifest_sealed(&manifest);
+        kit_must(header == NULL || (const uint8_t *)(header + 1) < in.at);
         kit_must(msy_key_manifest_write(&manifest, out) == MESHSYNC_OK);
         kit_must(msy_bytes_equal(msy_buf_bytes(out),
                                  msy_bytes(input.data, input.len - msy_cursor_left(&in))));

@@ -4,6 +4,8 @@
 
 #include <stdio.h>
 
+#include "secure/aead.h"
+
 enum { FORMATS_VERSION = 1, FORMATS_PARTS_MAX = 1 << 17 /* A terabyte. */ };
 
 void *msy_list_find(const struct msy_buf *list, size_t item_bytes, meshsync_bytes prefix)
@@ -51,6 +53,14 @@ bool msy_key_manifest_read(struct msy_cursor *in, struct msy_key_manifest *manif
     manifest->signer = msy_cursor_take(in, 32);
     return manifest->signer != NULL && formats_get_list(in, 32, &manifest->recipients) &&
            formats_get_list(in, 16, &manifest->key_ids) && formats_get_list(in, 1, &manifest->note);
+}
+
+const struct msy_sealed_header *msy_key_manifest_sealed(const struct msy_key_manifest *manifest)
+{
+    return manifest->note.len > sizeof(struct msy_sealed_header) + MSY_AEAD_EXTRA_BYTES &&
+                   manifest->note.data[0] == MSY_SEALED_MARK
+               ? (const void *)manifest->note.data
+               : NULL;
 }
 
 bool msy_grant_next(const struct msy_buf *grants, struct msy_grant_cursor *at)

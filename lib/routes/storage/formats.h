@@ -25,6 +25,17 @@ meshsync_status msy_key_manifest_write(const struct msy_key_manifest *manifest,
                                        struct msy_buf *out);
 bool msy_key_manifest_read(struct msy_cursor *in, struct msy_key_manifest *manifest);
 
+/* After a revocation, a manifest only shows what the clear parts of objects show anyway. Each
+ * recipient is cut to this many bytes and padded with zeros, and the note is a sealed manifest. */
+enum { MSY_SEALED_RECIPIENT_BYTES = 8, MSY_SEALED_MARK = 0 /* No note starts with it. */ };
+
+/* Precedes the ciphertext of the whole manifest. */
+struct msy_sealed_header {
+    uint8_t mark, key_id[16];
+};
+/* Returns NULL unless the note is a sealed manifest. */
+const struct msy_sealed_header *msy_key_manifest_sealed(const struct msy_key_manifest *manifest);
+
 /* ---- The log ---- */
 
 enum { MSY_LOG_NAME_BYTES = 64, MSY_LOG_PART_BYTES = 8 << 20 };

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A key object is an envelope with keys, and a signed manifest that every member can decrypt. */
+/* A key object is an envelope with keys, and a signed manifest of who gets them. */
 #include "storage/key_objects.h"
 
 #include "secure/aead.h"
 #include "storage/key_rules.h"
+#include "storage/key_seal.h"
 
 enum {
     GRANT_NAME_BYTES = 5 + 32 + 1,
@@ -165,7 +166,7 @@ meshsync_status msy_keys_upload(struct msy_storage *storage, meshsync_bytes reci
     status = status == MESHSYNC_OK ? msy_note_write(&causes, &note) : status;
     const struct msy_key_manifest manifest = {storage->space->node->id, recipients, key_ids,
                                               msy_buf_bytes(&note)};
-    status = status == MESHSYNC_OK ? msy_key_manifest_write(&manifest, &encoded) : status;
+    status = status == MESHSYNC_OK ? msy_keys_seal(storage, &manifest, &encoded) : status;
     status = status == MESHSYNC_OK ? grant_put_envelope(storage, &manifest, &object) : status;
     status = status == MESHSYNC_OK ? grant_put_manifest(storage, msy_buf_bytes(&encoded), &object)
                                    : status;
@@ -178,6 +179,7 @@ meshsync_status msy_keys_upload(struct msy_storage *storage, meshsync_bytes reci
     if (status == MESHSYNC_OK) {
         status = grant_remember(&storage->state->ledger.grants, &known, msy_buf_bytes(&encoded));
     }
+    status = status == MESHSYNC_OK ? msy_keys_unseal(storage) : status;
     msy_buf_fini(&object);
     msy_buf_fini(&encoded);
     msy_buf_fini(&note);
@@ -400,7 +402,7 @@ meshsync_status msy_keys_read(struct msy_storage *storage, bool *changed, meshsy
         status = grant_fetch(&reader, &listed[i], changed, error);
     }
     grant_reader_fini(&reader);
-    return status;
+    return status == MESHSYNC_OK ? msy_keys_unseal(storage) : status;
 }
 
 /* Returns E_END unless the reader's ticket opens its object. */

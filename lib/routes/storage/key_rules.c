@@ -148,6 +148,18 @@ static void rules_confirm(const struct msy_storage_state *state)
     }
 }
 
+/* A manifest that this node cannot unseal shows only the start of each recipient. */
+static bool rules_may_be_excluded(const struct msy_audience *audience, const uint8_t *recipient)
+{
+    const struct msy_party *parties = (const void *)audience->parties.data;
+    bool may = false;
+    for (size_t i = 0; !may && i < audience->parties.len / sizeof *parties; i++) {
+        may = parties[i].is_excluded &&
+              memcmp(parties[i].key, recipient, MSY_SEALED_RECIPIENT_BYTES) == 0;
+    }
+    return may;
+}
+
 static bool rules_is_disclosed(const struct msy_storage_state *state,
                                const struct msy_known_key *key)
 {
@@ -159,9 +171,11 @@ static bool rules_is_disclosed(const struct msy_storage_state *state,
         }
         names = names && msy_keys_trusts(state, at.manifest.signer);
         for (size_t i = 0; names && i < at.manifest.recipients.len; i += 32) {
-            const struct msy_party *party =
-                msy_audience_find(&state->audience, at.manifest.recipients.data + i);
-            if (party != NULL && party->is_excluded) {
+            const uint8_t *recipient = at.manifest.recipients.data + i;
+            const struct msy_party *party = msy_audience_find(&state->audience, recipient);
+            if (msy_key_manifest_sealed(&at.manifest) != NULL
+                    ? rules_may_be_excluded(&state->audience, recipient)
+                    : party != NULL && party->is_excluded) {
                 return true;
             }
         }
