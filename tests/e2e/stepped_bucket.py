@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """A bucket in memory that counts requests, and lets a test decide whose request runs next."""
 
+import email.utils
 import http.server
 import os
 import re
 import signal
 import subprocess
 import threading
+import time
 import urllib.parse
 
 from sharers import Machine
@@ -21,6 +23,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def log_message(self, *_):
         pass
+
+    def date_time_string(self, timestamp=None):
+        return self.server.date()
 
     def serve(self):
         bucket, url = self.server, urllib.parse.urlsplit(self.path)
@@ -51,6 +56,7 @@ class Bucket(http.server.ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.place, self.objects, self.requests, self.actors = place, {}, [], {}
         self.is_read_only = False
+        self.ahead_s, self.dates = 0, {}
         self.changed = threading.Condition()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
@@ -63,6 +69,9 @@ class Bucket(http.server.ThreadingHTTPServer):
     def handle_error(self, *_):
         pass  # A client was killed.
 
+    def date(self):
+        return email.utils.formatdate(time.time() + self.ahead_s, usegmt=True)
+
     def execute(self, verb, name, body, wanted):
         if verb in ("LIST", "VERSIONS"):
             root, item, more = ("ListBucketResult", "Contents", "") if verb == "LIST" else (
@@ -74,7 +83,7 @@ class Bucket(http.server.ThreadingHTTPServer):
         if verb != "GET" and self.is_read_only:
             return 403, {}, b"<Error><Code>AccessDenied</Code></Error>"
         if verb == "PUT":
-            self.objects[name] = body
+            self.objects[name], self.dates[name] = body, self.date()
             return 200, {}, b""
         if verb == "DELETE":
             self.objects.pop(name, None)
@@ -83,7 +92,8 @@ class Bucket(http.server.ThreadingHTTPServer):
             return 404, {}, b"<Error><Code>NoSuchKey</Code></Error>"
         first, last = map(int, re.findall(r"\d+", wanted))
         data, size = self.objects[name][first:last + 1], len(self.objects[name])
-        return 206, {"Content-Range": f"bytes {first}-{first + len(data) - 1}/{size}"}, data
+        return 206, {"Content-Range": f"bytes {first}-{first + len(data) - 1}/{size}",
+                     "Last-Modified": self.dates.get(name, "")}, data
 
     def names(self, prefix):
         return [name for name in self.objects if name.startswith(prefix)]

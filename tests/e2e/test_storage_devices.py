@@ -1,14 +1,17 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A kept storage opens with its kept node, ticket and read key. Devices keep syncing through a
-storage after a key rotation or a restore. With --keep, this build first writes the kept files."""
+storage after a key rotation or a restore, and with wrong clocks. With --keep, this build first
+writes the kept files of the latest format."""
 
+import json
 import os
 import random
 import shutil
 import sys
 import tarfile
 import time
+from functools import partial
 from pathlib import Path
 
 from outlook_file import fast_clock
@@ -16,7 +19,8 @@ from read_keys import Owner, files
 from stepped_bucket import URL, Bucket
 from support import Place, main
 
-KEPT = Path(__file__).resolve().parents[1] / "vectors/storage-1.tar.xz"
+VECTORS = Path(__file__).resolve().parents[1] / "vectors"
+KEPT = [VECTORS / "storage-1.tar.xz", VECTORS / "storage-2.tar.xz"]  # 2 has sealed manifests.
 LARGE = random.Random(0).randbytes(210_000)  # Several chunks.
 
 
@@ -24,8 +28,12 @@ def tree(machine):
     return {name: (machine.home / "d" / name).read_bytes() for name in files(0)}
 
 
+def set_clock(machine, offset):
+    machine.env |= fast_clock() | {"FAKETIME": offset, "DONT_FAKE_MONOTONIC": "1"}
+
+
 def keep():
-    with Place("storage") as place, tarfile.open(KEPT, "w:xz") as archive:
+    with Place("storage") as place, tarfile.open(KEPT[-1], "w:xz") as archive:
         owner = Owner(place)
         owner.write("d/large", LARGE)
         # The URL is relative to each command's directory, so the files work anywhere.
@@ -41,14 +49,14 @@ def keep():
             archive.add(owner.home / name, name)
 
 
-def kept(checks, place):
+def kept(path, checks, place):
     owner, guest, job = (Owner(place) for _ in range(3))
     os.mkdir(owner.node.folder, 0o700)
-    with tarfile.open(KEPT) as archive:
+    with tarfile.open(path) as archive:
         archive.extractall(owner.home)
         age_s = max(0, int(time.time() - archive.getmember("ticket").mtime) - 60)
     for machine in owner, guest, job:  # The ticket was valid for a day.
-        machine.env |= fast_clock() | {"FAKETIME": f"-{age_s}", "DONT_FAKE_MONOTONIC": "1"}
+        set_clock(machine, f"-{age_s}")
     for machine in guest, job:
         (machine.home / "disk").symlink_to(owner.home / "disk")
     ticket, key, revoked = ((owner.home / name).read_text()
@@ -89,22 +97,22 @@ def after_the_ticket_expired(checks, place):
         ada.write("d/x", "1")
         ada.must("push", "d", "--to", URL)
         ticket = ada.share("d", "--write")
-        timely.must("clone", ticket, "d")
-        ada.must("push", "d")
+        timely.must("clone", ticket, "d")  # The owner first sees this after the expiry.
         bucket.is_read_only = True
         checks.that("read key" in reader.must("clone", ticket, "d").err, "read-only credentials")
         bucket.is_read_only = False
-        late.must("clone", ticket, "d")  # Its clock is two days behind.
+        bucket.ahead_s = 2 * 24 * 3600
+        checks.that("s behind the storage" in late.must("clone", ticket, "d").err, "a slow clock")
         for machine in ada, timely, late, reader:
-            machine.env |= fast_clock() | {"FAKETIME": "+2d", "DONT_FAKE_MONOTONIC": "1"}
+            set_clock(machine, "+2d")
         pull = "pull", "d", "--at", "main"
-        timely.must(*pull)
         ada.write("d/x", "2")
         checks.equal(ada.must("push", "d").err.count("storage confirm"), 1, "one guest is named")
         key = ada.must("share", "d", "--read-key", "reader", "--json").one()["key"]
         timely.must(*pull)
         checks.equal((timely.text("d/x"), late.run(*pull).code, late.text("d/x")), ("2", 5, "1"),
-                     "only a guest that a member saw in time reads on")
+                     "only a guest whose join reached the storage in time reads on")
+        checks.equal("confirm" in timely.must("push", "d").err, True, "it knows the late one too")
         bucket.is_read_only = True
         answer = reader.run(*pull)
         checks.that(answer.code == 5 and "read key" in answer.err, "an unknown clone", answer)
@@ -113,10 +121,49 @@ def after_the_ticket_expired(checks, place):
         checks.that(reader.text("d/x") == "2", "continues with a read key", answer)
 
 
+def wrong_clocks(checks, place):
+    """Each pusher's version reaches everyone, and spoils neither tickets nor the order."""
+    owner, guest, newcomer = (Owner(place) for _ in range(3))
+    owner.push("d", files(0), "--to", place.path("disk"))
+    key = owner.key("d")
+    ticket = owner.must("share", "d", "--write", "--json").one()["ticket"]
+    guest.must("clone", ticket)
+    for seed, offset, side in (1, "-400d", "behind"), (2, "+10m", "ahead of"), (3, "+1y", "ahead of"):
+        set_clock(guest, offset)
+        notes = guest.push("d", files(seed))["notes"]
+        checks.that(f"s {side} the storage" in str(notes), "its owner is told", notes)
+        job = guest.job(key)
+        set_clock(job, {1: "+1y", 2: "+0", 3: "-400d"}[seed])
+        job.must("pull")
+        checks.equal(owner.must("pull", "d", "--at", "main").err.count("clock"), 0, "nobody else is")
+        checks.equal([tree(job), tree(owner)], [files(seed)] * 2, f"a push at {offset} arrives")
+    newcomer.must("clone", ticket)
+    newcomer.push("d", files(4))
+    owner.must("pull", "d", "--at", "main")
+    owner.push("d", files(5))
+    owner.must("prune", "d", "--keep", "2", "--yes")
+    job = newcomer.job(key)
+    job.must("pull")
+    checks.equal(tree(job), files(4), "a prune keeps the last versions, whatever their dates")
+    set_clock(guest, "+0")
+    guest.must("pull", "d", "--at", "main", "--force")  # Its version was pruned.
+    guest.push("d", files(6))
+    owner.must("pull", "d", "--at", "main")
+    last = json.loads(owner.must("log", "d", "--json").out.splitlines()[0])
+    checks.that(tree(owner) == files(6) and last["time_ms"] < (time.time() + 300) * 1000,
+                "a corrected clock dates its versions rightly again", last)
+    set_clock(guest, "+1y")
+    guest.push("d", files(7))
+    owner.must("access", "revoke", "d", last["author"])
+    owner.must("pull", "d", "--at", "main")
+    checks.equal(tree(owner), files(7), "a revocation keeps what a fast clock had pushed")
+
+
 def test(checks):
     if "--keep" in sys.argv:
         keep()
-    for scenario in kept, rotated_and_restored, after_the_ticket_expired:
+    for scenario in (*(partial(kept, path) for path in KEPT), rotated_and_restored,
+                     after_the_ticket_expired, wrong_clocks):
         with Place("storage") as place:
             scenario(checks, place)
 

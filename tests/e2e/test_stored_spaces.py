@@ -465,20 +465,24 @@ def revocation(scene, checks):
 
 
 def late_guest(scene, checks):
-    _, a, b = begin(scene)
+    disk, a, b = begin(scene)
     timely, guest = (scene.join(a, name, "--expires", "1h") for name in ("timely", "guest"))
-    sync(timely, b, guest)  # To the members, the last looks like a join with forged dates.
-    later = os.environ | fast_clock() | {"FAKETIME": "+2h", "DONT_FAKE_MONOTONIC": "1",
-                                         "NO_FAKE_STAT": "1"}
+    sync(timely)
+    earlier = set(Path(disk, "log").iterdir())
+    sync(guest)
+    for path in set(Path(disk, "log").iterdir()) - earlier:  # It looks like a backdated join.
+        os.utime(path, (path.stat().st_mtime + 2 * 3600,) * 2)
+    later = os.environ | fast_clock() | {"FAKETIME": "+2h", "DONT_FAKE_MONOTONIC": "1"}
+    del later["NO_FAKE_STAT"]  # The directory's clock moves too.
     for node in a, b, timely:
         node.run = partial(node.run, env=later)
     do(b, "put", "s", "c", "k", "v")
     do(b, "wait", "s", "--storage")
     sync(timely, a)
-    checks.equal(value(timely, "k"), "v", "a guest was seen in time")
+    checks.equal(value(timely, "k"), "v", "a guest reached the storage in time")
     guest.run = partial(guest.run, env=later)
     checks.equal((guest.run("storage", "sync", "s").code, value(guest, "k")), (5, ""),
-                 "the storage's dates give no keys")
+                 "a late one gets no keys")
     checks.equal(status(a)["unconfirmed"], [id_of(guest)], "a late guest is named")
     scene.finds(a, "storage-guest")
     do(a, "storage", "confirm", "s", id_of(guest))

@@ -5,6 +5,7 @@
 
 #include "access/membership.h"
 #include "access/permissions_data.h"
+#include "access/storage_record.h"
 #include "base/dynamic_array.h"
 #include "base/path_encoding.h"
 #include "clock/version_vector.h"
@@ -146,7 +147,8 @@ static meshsync_status query_last_as_member(struct msy_store_txn *txn, uint32_t 
 }
 
 /* Computes the cutoff for a new access decision. Changes with a timestamp ahead of this node's
- * clock are left out, because the next local change will not depend on them. */
+ * clock are left out, because peers would hold the decision with them. In a space with a storage,
+ * nobody holds them, and others may have built on them. */
 meshsync_status msy_query_cutoff(struct msy_query *query, struct msy_store_txn *txn, uint32_t space,
                                  struct msy_perms *perms, const uint8_t device[32])
 {
@@ -159,6 +161,12 @@ meshsync_status msy_query_cutoff(struct msy_query *query, struct msy_store_txn *
         return status == MESHSYNC_OK ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     hlc_max = msy_get_be64(value.data);
+    uint32_t first = 0;
+    status = msy_space_first(txn, space, &first);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    hlc_max = msy_storage_mentioned(query->alloc, txn, first) ? UINT64_MAX : hlc_max;
     if (perms != NULL) {
         msy_perms_why(perms, device, &now);
     }

@@ -251,8 +251,7 @@ bool msy_skew_holds(struct msy_replica *replica, const struct msy_space_state *s
         return false;
     }
     const struct msy_vouched *vouched = skew_find(replica, space->number, &tip->actor);
-    return (vouched == NULL || tip->seq > vouched->seq) &&
-           replica->storage_space != space->first &&
+    return (vouched == NULL || tip->seq > vouched->seq) && replica->storage_space != space->first &&
            !msy_storage_mentioned(replica->alloc, replica->txn, space->first);
 }
 

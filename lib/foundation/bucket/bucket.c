@@ -169,8 +169,8 @@ struct bucket_call {
     uint64_t offset;
     const void *input; /* One of these two has `len` bytes, unless `len` is 0. */
     void *output;
-    size_t len;  /* Becomes the length of the output. */
-    char *token; /* A listing's BUCKET_TOKEN_BYTES, which the reply's replace; or NULL. */
+    size_t len;           /* Becomes the length of the output. */
+    char *token;          /* A listing's BUCKET_TOKEN_BYTES, which the reply's replace; or NULL. */
     uint64_t modified_ms; /* Set from the reply. */
 };
 

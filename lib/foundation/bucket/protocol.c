@@ -28,8 +28,8 @@ bool msy_bucket_reply_read(const void *message, size_t len, const struct bucket_
     }
     memcpy(reply, message, len);
     return reply->protocol == BUCKET_PROTOCOL && reply->len <= request->len &&
-           reply->date_ms <= BUCKET_TIME_MS_MAX && reply->error.status <= MESHSYNC_OK && TERMINATED(reply->error.message) &&
-           TERMINATED(reply->token);
+           reply->date_ms <= BUCKET_TIME_MS_MAX && reply->error.status <= MESHSYNC_OK &&
+           TERMINATED(reply->error.message) && TERMINATED(reply->token);
 }
 
 const char *msy_bucket_entry_read(const char *page, size_t len, size_t *at, uint64_t *size)

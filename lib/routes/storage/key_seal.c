@@ -43,10 +43,10 @@ static meshsync_status seal_note(const struct msy_storage *storage,
     seal_derive(storage,
                 msy_keys_find(&state->ledger, msy_bytes(header.key_id, sizeof header.key_id)),
                 secret);
-    msy_aead_seal(sealed,
-                  msy_bytes(sealed + MSY_AEAD_NONCE_BYTES,
-                            note->len - sizeof header - MSY_AEAD_EXTRA_BYTES),
-                  msy_bytes(manifest->signer, 32), secret);
+    msy_aead_seal(
+        sealed,
+        msy_bytes(sealed + MSY_AEAD_NONCE_BYTES, note->len - sizeof header - MSY_AEAD_EXTRA_BYTES),
+        msy_bytes(manifest->signer, 32), secret);
     msy_wipe(secret, sizeof secret);
     return status;
 }
@@ -86,7 +86,8 @@ static meshsync_status seal_open(const struct msy_storage *storage,
                                        msy_bytes(header->key_id, sizeof header->key_id))
                        : NULL;
     msy_buf_reset(plain);
-    const meshsync_status status = key != NULL ? msy_buf_reserve(plain, outer->note.len) : MESHSYNC_OK;
+    const meshsync_status status =
+        key != NULL ? msy_buf_reserve(plain, outer->note.len) : MESHSYNC_OK;
     if (key == NULL || status != MESHSYNC_OK) {
         return status;
     }

@@ -8,7 +8,7 @@
 
 static const char *const field_names[S3_FIELDS] = {[S3_ETAG] = "etag",
                                                    [S3_DATE] = "date",
-[S3_LAST_MODIFIED] = "last-modified",
+                                                   [S3_LAST_MODIFIED] = "last-modified",
                                                    [S3_CONTENT_LENGTH] = "content-length",
                                                    [S3_CONTENT_RANGE] = "content-range",
                                                    [S3_BUCKET_REGION] = "x-amz-bucket-region",

@@ -10,8 +10,10 @@
 #include <meshsync/ticket.h>
 
 #include "base/erase_pending.h"
+#include "secure/aead.h"
 #include "secure/crypto.h"
 #include "secure/ticket_format.h"
+#include "storage/formats.h"
 #include "wire/change_trim.h"
 
 static meshsync_error error;
@@ -250,6 +252,62 @@ static void an_excluded_change_proves_no_redaction(void **state)
     assert_true(has(0, "k") && has(2, "k"));
 }
 
+/* Counts the key objects from `first` on in which the discovery secret reveals a version vector. */
+static size_t count_open_manifests(size_t first, size_t *naming_member)
+{
+    static struct msy_ticket decoded;
+    static uint8_t plain[1 << 16];
+    uint8_t key[MSY_AEAD_KEY_BYTES];
+    size_t count = 0;
+    API_OK(msy_ticket_decode(team.ticket, strlen(team.ticket), &decoded, &error));
+    msy_derive_key(key, decoded.discovery, "meshsync key manifest 1",
+                   msy_bytes(decoded.space, sizeof decoded.space));
+    *naming_member = 0;
+    for (const struct shelf_object *at = team.objects + first; at < team.objects + team.count;
+         at++) {
+        struct msy_key_manifest manifest;
+        struct msy_cursor in;
+        if (strncmp(at->name, "keys/", 5) != 0) {
+            continue;
+        }
+        const size_t front = 4 + (size_t)msy_get_be32(at->data), len = at->len - front;
+        assert_true(len <= sizeof plain);
+        assert_true(
+            msy_aead_open(plain, msy_bytes(at->data + front, len), msy_bytes(NULL, 0), key));
+        msy_cursor_init(&in, msy_bytes(plain, len - MSY_AEAD_EXTRA_BYTES));
+        assert_true(msy_key_manifest_read(&in, &manifest));
+        count += msy_key_manifest_sealed(&manifest) == NULL ? 1 : 0;
+        *naming_member += memcmp(manifest.signer, team.at[2].id, 32) != 0 &&
+                          memmem(plain, len, team.at[2].id, 32) != NULL;
+    }
+    return count;
+}
+
+static void a_revoked_device_opens_no_later_manifest(void **state)
+{
+    size_t naming_member = 0;
+    (void)state;
+    JOIN(1, team.ticket);
+    JOIN(2, team.ticket);
+    SYNC(0);
+    assert_true(count_open_manifests(0, &naming_member) > 0 && naming_member > 0);
+    const size_t first = team.count;
+    API_OK(meshsync_access_revoke(SPACE(0), team.at[1].id, MESHSYNC_REVOKE_DEVICE, &error));
+    assert_locked_out(1);
+    API_OK(meshsync_space_invite(SPACE(0), 0, ticket, &error));
+    JOIN(3, ticket);
+    PUBLISH(2, "reply");
+    SYNC(0);
+    SYNC(3);
+    assert_true(has(3, "after") && has(3, "reply"));
+    assert_true(count_open_manifests(first, &naming_member) == 0 && naming_member == 0);
+    const size_t settled = team.count; /* The members still see who has which key. */
+    SYNC(0);
+    SYNC(2);
+    SYNC(3);
+    assert_int_equal(team.count, settled);
+}
+
 #define TEAM_TEST(name) cmocka_unit_test_setup_teardown(name, team_setup, team_teardown)
 
 int main(void)
@@ -257,6 +315,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEAM_TEST(a_closed_ticket_cannot_become_a_device),
         TEAM_TEST(revoking_a_late_guest_confirms_none_of_its_keys),
+        TEAM_TEST(a_revoked_device_opens_no_later_manifest),
         TEAM_TEST(members_keep_their_access_across_rotations),
         TEAM_TEST(an_excluded_erasure_does_not_stand_in_for_the_next),
         TEAM_TEST(a_reader_awaits_the_last_search_of_the_packs),
