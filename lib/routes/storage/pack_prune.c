@@ -9,6 +9,7 @@
 #include "storage/merge_rule.h"
 #include "storage/packs.h"
 #include "storage/state.h"
+#include "storage/storage_time.h"
 
 enum {
     /* More than twice the time for which a mount caches a listing: a minute by default with NFS,
@@ -87,7 +88,7 @@ static meshsync_status pack_find_references(struct pack_pruner *pruner)
 
 static bool pack_is_wasteful(struct pack_pruner *pruner, const struct msy_pack *pack)
 {
-    const uint64_t now_ms = msy_node_unix_ms(pruner->packs->storage->space->node);
+    const uint64_t now_ms = msy_storage_now_ms(pruner->packs->storage);
     const struct msy_pack_extent *extents = &pruner->packs->extents[pack->first];
     uint64_t bytes = 0;
     bool has_garbage = false;

@@ -10,6 +10,7 @@
 #include "fs/fs.h"
 #include "storage/pack_index.h"
 #include "storage/pack_read.h"
+#include "storage/storage_time.h"
 
 enum { PACK_UNINDEXED_BYTES_MAX = 1 << 30 };
 
@@ -75,7 +76,7 @@ static meshsync_status pack_begin(struct msy_packs *packs)
         pack->is_known = pack->is_pending = true;
         pack->erasures = packs->erasures;
         /* A copy awaits no envelope, so it needs no grace period. */
-        pack->created_ms = packs->is_pruning ? 0 : msy_node_unix_ms(packs->storage->space->node);
+        pack->created_ms = packs->is_pruning ? 0 : msy_storage_now_ms(packs->storage);
         msy_packs_aim(packs, &packs->packs, number, job);
         job->run = pack_upload;
         job->end = pack_end_upload;
