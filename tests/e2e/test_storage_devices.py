@@ -128,14 +128,15 @@ def wrong_clocks(checks, place):
     key = owner.key("d")
     ticket = owner.must("share", "d", "--write", "--json").one()["ticket"]
     guest.must("clone", ticket)
-    for seed, offset, side in (1, "-400d", "behind"), (2, "+10m", "ahead of"), (3, "+1y", "ahead of"):
+    for seed, (offset, other) in enumerate([("-1y", "+1y"), ("+10m", "+0"), ("+1y", "-1y")], 1):
+        side = "behind" if offset[0] == "-" else "ahead of"
         set_clock(guest, offset)
         notes = guest.push("d", files(seed))["notes"]
         checks.that(f"s {side} the storage" in str(notes), "its owner is told", notes)
         job = guest.job(key)
-        set_clock(job, {1: "+1y", 2: "+0", 3: "-400d"}[seed])
+        set_clock(job, other)
         job.must("pull")
-        checks.equal(owner.must("pull", "d", "--at", "main").err.count("clock"), 0, "nobody else is")
+        checks.equal(owner.must("pull", "d", "--at", "main").err.count("clock"), 0, "no one else")
         checks.equal([tree(job), tree(owner)], [files(seed)] * 2, f"a push at {offset} arrives")
     newcomer.must("clone", ticket)
     newcomer.push("d", files(4))

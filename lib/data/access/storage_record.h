@@ -27,7 +27,8 @@ bool msy_storage_mentioned(struct msy_alloc *alloc, struct msy_store_txn *txn, u
 meshsync_status msy_storage_url_of(struct msy_store_txn *txn, uint32_t first,
                                    struct msy_perms *perms, struct msy_storage_place *place);
 
-/* In place of a row, marks an MSY_REPLICA_RELAY event that precedes changes from a storage. The storage's Unix time follows as be64 ms, or 0 if it is unknown. */
+/* In place of a row, marks an MSY_REPLICA_RELAY event that precedes changes from a storage.
+ * The storage's Unix time follows as be64 ms, or 0 if it is unknown. */
 enum { MSY_STORAGE_TIME = 129, MSY_STORAGE_TIME_BYTES = 1 + 8 };
 
 #endif
