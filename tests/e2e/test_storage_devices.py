@@ -106,6 +106,7 @@ def after_the_ticket_expired(checks, place):
         for machine in ada, timely, late, reader:
             set_clock(machine, "+2d")
         pull = "pull", "d", "--at", "main"
+        timely.must("storage", "compact", "d")  # That replaces the envelope with its join.
         ada.write("d/x", "2")
         checks.equal(ada.must("push", "d").err.count("storage confirm"), 1, "one guest is named")
         key = ada.must("share", "d", "--read-key", "reader", "--json").one()["key"]

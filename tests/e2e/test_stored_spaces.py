@@ -468,9 +468,9 @@ def late_guest(scene, checks):
     disk, a, b = begin(scene)
     timely, guest = (scene.join(a, name, "--expires", "1h") for name in ("timely", "guest"))
     sync(timely)
-    earlier = set(Path(disk, "log").iterdir())
+    earlier = set((disk / "keys").iterdir())
     sync(guest)
-    for path in set(Path(disk, "log").iterdir()) - earlier:  # It looks like a backdated join.
+    for path in set((disk / "keys").iterdir()) - earlier:  # It looks like a backdated join.
         os.utime(path, (path.stat().st_mtime + 2 * 3600,) * 2)
     later = os.environ | fast_clock() | {"FAKETIME": "+2h", "DONT_FAKE_MONOTONIC": "1"}
     del later["NO_FAKE_STAT"]  # The directory's clock moves too.

@@ -5,6 +5,7 @@
 #include "secure/aead.h"
 #include "storage/key_rules.h"
 #include "storage/key_seal.h"
+#include "storage/storage_time.h"
 
 enum {
     GRANT_NAME_BYTES = 5 + 32 + 1,
@@ -403,6 +404,30 @@ meshsync_status msy_keys_read(struct msy_storage *storage, bool *changed, meshsy
     }
     grant_reader_fini(&reader);
     return status == MESHSYNC_OK ? msy_keys_unseal(storage) : status;
+}
+
+/* A guest uploads a key object for itself along with its join. Unlike its envelope, that object
+ * stays until an administrator has confirmed the guest. */
+meshsync_status msy_keys_confirm_timely(struct msy_storage *storage, meshsync_error *error)
+{
+    struct msy_storage_state *state = storage->state;
+    meshsync_status status = MESHSYNC_OK;
+    for (struct msy_grant_cursor at = {0}; storage->may_write && status == MESHSYNC_OK &&
+                                           msy_grant_next(&state->ledger.grants, &at);) {
+        const uint64_t deadline_ms = msy_keys_deadline_ms(state, at.manifest.signer);
+        char name[GRANT_NAME_BYTES] = "";
+        uint64_t stored_ms = 0;
+        if (deadline_ms != 0) {
+            status = msy_storage_time_of(storage, grant_name(at.known, name), &stored_ms, error);
+        }
+        if (status == MESHSYNC_OK && stored_ms != 0 && stored_ms <= deadline_ms) {
+            status = msy_keys_confirm(state, at.manifest.signer);
+            status = status == MESHSYNC_OK ? msy_keys_judge(storage) : status;
+            /* Its own guests may follow. Each start confirms another device, so the loop ends. */
+            at = (struct msy_grant_cursor){0};
+        }
+    }
+    return status;
 }
 
 /* Returns E_END unless the reader's ticket opens its object. */

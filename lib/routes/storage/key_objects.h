@@ -19,5 +19,8 @@ meshsync_status msy_keys_upload(struct msy_storage *storage, meshsync_bytes reci
 /* Deletes an object, and leaves the cursor before the next one. */
 meshsync_status msy_keys_delete(struct msy_storage *storage, struct msy_grant_cursor *at,
                                 meshsync_error *error);
+/* Rule 6: confirms the guests that reached the storage before their tickets expired. The view must
+ * be open. */
+meshsync_status msy_keys_confirm_timely(struct msy_storage *storage, meshsync_error *error);
 
 #endif

@@ -195,12 +195,6 @@ meshsync_status msy_storage_log_count(struct msy_storage *storage, const uint8_t
     } else if (requests != 0) {
         msy_put_be64(ledger->at.requests, requests);
     }
-    /* This envelope is not read again when the ticket of its sender expires. */
-    const struct msy_party *party = msy_audience_find(&state->audience, sender);
-    if (state->has_time && msy_party_gets_keys(party) && party->expires_ms != 0 &&
-        (status = msy_keys_confirm(state, sender)) != MESHSYNC_OK) {
-        return status;
-    }
     status = msy_note_track_tags(state->view.log, note->changes.tags, &ledger->wanted, NULL);
     return status == MESHSYNC_OK ? scan_count_acks(state, sender, note->acks) : status;
 }
@@ -216,29 +210,6 @@ static bool scan_counts(const struct msy_storage *storage, const struct msy_log_
             memcmp(reading->sender, storage->space->node->id, 32) == 0) &&
            (!reading->has_redactions || !storage->may_delete ||
             msy_relay_view_may(&state->view, reading->sender, MSY_RELAY_REDACTS));
-}
-
-/* Rule 6: confirms each guest of which an envelope reached the storage before its ticket
- * expired. The envelopes of its own guests come later in the log. The view must be open. */
-static meshsync_status scan_confirm(const struct log_scan *scan, meshsync_error *error)
-{
-    struct msy_storage *storage = scan->storage;
-    meshsync_status status = MESHSYNC_OK;
-    for (size_t i = 0; i < scan->count && storage->may_write && status == MESHSYNC_OK; i++) {
-        const struct msy_log_reading *reading = &scan->readings[i];
-        const uint64_t deadline_ms = reading->result == MSY_TAKE_APPLIED
-                                         ? msy_keys_deadline_ms(storage->state, reading->sender)
-                                         : 0;
-        uint64_t stored_ms = 0;
-        if (deadline_ms != 0) {
-            status = msy_storage_time_of(storage, &scan->known[i].name, &stored_ms, error);
-        }
-        if (status == MESHSYNC_OK && stored_ms != 0 && stored_ms <= deadline_ms) {
-            status = msy_keys_confirm(storage->state, reading->sender);
-            status = status == MESHSYNC_OK ? msy_keys_judge(storage) : status;
-        }
-    }
-    return status;
 }
 
 static meshsync_status scan_count(struct log_scan *scan)
@@ -384,7 +355,7 @@ static meshsync_status scan_round(struct log_scan *scan, meshsync_error *error)
     msy_error_clear(&storage->state->unusable);
     const meshsync_status applied = scan_apply(scan); /* Keep what came before a failure. */
     meshsync_status status = msy_storage_look(storage, error);
-    status = status == MESHSYNC_OK ? scan_confirm(scan, error) : status;
+    status = status == MESHSYNC_OK ? msy_keys_confirm_timely(storage, error) : status;
     status = status == MESHSYNC_OK ? scan_count(scan) : status;
     msy_relay_view_close(&storage->state->view);
     for (size_t i = 0; i < scan->count; i++) {

@@ -81,13 +81,11 @@ bool msy_storage_time_warns(struct msy_storage *storage, meshsync_error *warning
     return true;
 }
 
-meshsync_status msy_storage_time_of(struct msy_storage *storage, const struct msy_log_name *head,
+meshsync_status msy_storage_time_of(struct msy_storage *storage, const char *name,
                                     uint64_t *unix_ms, meshsync_error *error)
 {
-    char name[MSY_LOG_NAME_BYTES];
     meshsync_status status = msy_storage_poll(storage, error);
     *unix_ms = 0;
-    msy_log_name_write(head, name);
     if (status == MESHSYNC_OK && msy_backend_is_directory(storage)) {
         status = msy_directory_modified(storage->url, name, unix_ms, error);
     } else if (status == MESHSYNC_OK && msy_bucket_is_backend(&storage->backend)) {

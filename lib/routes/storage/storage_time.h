@@ -12,8 +12,8 @@ meshsync_status msy_storage_time_read(struct msy_storage *storage, meshsync_erro
 uint64_t msy_storage_now_ms(const struct msy_storage *storage);
 /* Returns true, once in a session, if the clocks differ, and describes that in `warning`. */
 bool msy_storage_time_warns(struct msy_storage *storage, meshsync_error *warning);
-/* Gets the time at which an envelope was complete in the storage, or 0 if that is unknown. */
-meshsync_status msy_storage_time_of(struct msy_storage *storage, const struct msy_log_name *head,
+/* Gets the time at which the storage received an object, or 0 if that is unknown. */
+meshsync_status msy_storage_time_of(struct msy_storage *storage, const char *name,
                                     uint64_t *unix_ms, meshsync_error *error);
 
 #endif
