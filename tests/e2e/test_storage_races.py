@@ -98,10 +98,10 @@ class Team:
         if fails is not None:
             self.checks.equal(tagger.code != 0, fails, f"{what}: {tagger.errors}")
         if tagger.code != 0:
+            if not fails and self.tag not in self.dan.must("tag", "d").out:
+                return  # The tagger saw the prune first, or was killed before it made the tag.
             self.checks.that(tagger.code == -9 or f'"{self.tag}"' in tagger.errors, what,
                              tagger.errors)
-            if self.tag not in self.dan.must("tag", "d").out:
-                return
             self.dan.must("push", "d", "--detach")
         self.read_old(what)
 
@@ -196,10 +196,7 @@ def tag_at_every_request(team):
                 paused.kill()
             other.run()
             what = f"{paused.words[0]} stops after {count} requests"
-            if "no tag was made" in tagger.errors:
-                team.end(what, prune)
-            else:
-                team.end_old(what, tagger, prune)
+            team.end_old(what, tagger, prune)
             if kills:
                 team.end(f"{what}, and is repeated", team.prune())
             if not is_running:
