@@ -126,10 +126,46 @@ def large_index(checks, team):
     checks.that(not copy.exists(), "the copy goes with its index")
 
 
+def pruned_history(checks, team):
+    """Ben's version is concurrent with the snapshot that replaces the history."""
+    ada, ben, bucket = team.ada, team.bucket.machine("ben"), team.bucket
+    ben.must("clone", ada.share("d", "--write"), "d")
+    shutil.rmtree(ada.home / "d/many")
+    team.push("--tag", "kept")
+    kept = len(team.versions) - 1
+    team.push()
+    team.push()
+    ben.write("d/offline", os.urandom(200))
+    shutil.rmtree(ben.home / "d/many")
+    ben.must("push", "d", "--offline", "--detach")
+    before = bucket.size("log/")
+    ada.must("prune", "d", "--keep", "2", "--yes")
+    checks.that(bucket.size("log/") < before / 2, "the log shrinks", (before, bucket.size("log/")))
+    for version in (kept, -2, -1):
+        team.pull("a kept version", version)
+    ben.must("push", "d", "--detach")
+    team.versions.append((ben.text("d.mesh"), ben.tree("d")))
+    team.pull("a concurrent version")
+    for _ in range(7):
+        team.push()
+    team.pull("after a merge", -8)
+
+    prune = Actor(bucket, ada, "prune", "d", "--keep", "1", "--yes")
+    assert prune.run(until="PUT log/") and prune.run(1) and prune.run(until="PUT log/")
+    for number in range(FILES):  # The new version neither precedes nor follows the snapshot.
+        ben.write(f"d/{number}", os.urandom(200))
+    ben.must("push", "d", "--detach")
+    team.versions.append((ben.text("d.mesh"), ben.tree("d")))
+    prune.run()
+    checks.equal(prune.code, 0, f"the prune: {prune.errors}")
+    team.pull("a version that was pushed just before the snapshot arrived")
+    team.pull("the tag", kept)
+
+
 def test(checks):
     with Place("old-history") as place, Bucket(place) as bucket:
         team = Team(checks, bucket)
-        for case in (requests, simultaneous_reader, kills, damage, large_index):
+        for case in (requests, simultaneous_reader, kills, damage, large_index, pruned_history):
             case(checks, team)
 
 

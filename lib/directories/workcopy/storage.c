@@ -505,6 +505,30 @@ meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
 
 /* ---- Pruning ---- */
 
+/* Replaces the storage's log with a snapshot and the kept versions, because every job downloads it.
+ * The log is also replaced if an interrupted prune has compacted only this node. */
+static meshsync_status storage_compact(struct msy_wc_call *call)
+{
+    struct msy_storage *session = call->storage.session;
+    meshsync_compact_report report = {.size = sizeof report};
+    meshsync_status status = meshsync_space_compact(call->space, NULL, &report, call->error);
+    if (status == MESHSYNC_E_UNSUPPORTED) {
+        return MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_OK && (report.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR ||
+                                  report.held_by == MESHSYNC_HELD_BY_SIGNER)) {
+        msy_wc_note(call,
+                    "the storage's log keeps the pruned versions' lists of files until each owner "
+                    "of %s has pushed or pulled; prune again after that",
+                    call->shown);
+    }
+    const bool replaces = report.readable_ms != 0 && (report.changes + report.trimmed > 0 ||
+                                                      session->state->ledger.envelopes.len >
+                                                          sizeof(struct msy_known_envelope));
+    session->state->wants_compaction = status == MESHSYNC_OK && replaces;
+    return status == MESHSYNC_OK ? storage_publish(call) : status;
+}
+
 meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
 {
     const uint64_t grace_ms = call->options.grace_ms;
@@ -516,6 +540,7 @@ meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
                                  grace_ms == 0 ? MSY_PACKS_GRACE_MS : grace_ms - 1, &pruned);
     }
     call->report->bytes += pruned.freed_bytes;
+    status = status == MESHSYNC_OK ? storage_compact(call) : status;
     if (status == MESHSYNC_OK && pruned.wait_ms > 0) {
         msy_wc_note(call,
                     "unused files stay in the storage, because a network file system may not list "

@@ -212,6 +212,18 @@ static bool scan_counts(const struct msy_storage *storage, const struct msy_log_
             msy_relay_view_may(&state->view, reading->sender, MSY_RELAY_REDACTS));
 }
 
+/* A new envelope whose writer lacked this node's snapshots may have a tag that new nodes can
+ * compute only from the envelopes that await their deletion. */
+static void scan_spare_history(const struct log_scan *scan, size_t index)
+{
+    const bool spares = (scan->known[index].flags & MSY_KNOWN_APPLIED) == 0 &&
+                        scan->storage->state->view.seals != 0 &&
+                        scan->reader.note.changes.seals != scan->storage->state->view.seals;
+    for (size_t i = 0; spares && i < scan->count; i++) {
+        scan->known[i].flags &= (uint8_t)~MSY_KNOWN_REPLACED;
+    }
+}
+
 static meshsync_status scan_count(struct log_scan *scan)
 {
     struct msy_log_note *note = &scan->reader.note;
@@ -227,6 +239,9 @@ static meshsync_status scan_count(struct log_scan *scan)
             status = msy_log_note_read(msy_buf_bytes(&reading->note), note);
             msy_put_be64(scan->known[i].erasures, note->changes.erasures);
             reading->is_plain = msy_log_note_is_plain(note);
+            if (status == MESHSYNC_OK && reading->result == MSY_TAKE_APPLIED) {
+                scan_spare_history(scan, i);
+            }
             if (status == MESHSYNC_OK && scan_counts(scan->storage, reading)) {
                 status = msy_storage_log_count(scan->storage, reading->sender, note, &follows);
             }

@@ -13,6 +13,7 @@
 
 #include "archive/bundle_compress.h"
 #include "archive/bundle_envelope.h"
+#include "log/compact_progress.h"
 #include "storage/key_rules.h"
 #include "storage/key_supply.h"
 #include "storage/log_read.h"
@@ -239,6 +240,16 @@ static size_t post_find_merge(const struct msy_storage *storage)
     return first;
 }
 
+/* True if a full envelope of this node would bring back the history that another member has
+ * compacted. A failure only costs such an envelope. */
+static bool post_has_sealed_history(const struct msy_relay_view *view)
+{
+    struct msy_watermark watermark;
+    return view->seals != 0 &&
+           msy_watermark_read(view->log.txn, view->log.space, &watermark) == MESHSYNC_OK &&
+           watermark.past == 0;
+}
+
 static struct log_plan post_plan(const struct msy_storage *storage)
 {
     const struct msy_buf *list = &storage->state->ledger.envelopes;
@@ -258,7 +269,8 @@ static struct log_plan post_plan(const struct msy_storage *storage)
         largest = bytes > largest ? bytes : largest;
         count += 1;
     }
-    if (count < MSY_MERGE_DUE_OBJECTS || total / 2 > largest) {
+    if (count < MSY_MERGE_DUE_OBJECTS ||
+        (total / 2 > largest && !post_has_sealed_history(&storage->state->view))) {
         return (struct log_plan){.replaces = count >= MSY_MERGE_DUE_OBJECTS};
     }
     /* With credentials that cannot delete, each merge would only add to the log. */
@@ -324,13 +336,13 @@ meshsync_status msy_storage_log_write(struct msy_storage *storage, meshsync_erro
     MSY_ASSERT(storage->state->view.log.txn != NULL && storage->write_key != NULL);
     struct msy_storage_state *state = storage->state;
     const size_t count = state->ledger.envelopes.len / sizeof(struct msy_known_envelope);
-    const bool is_asked =
-        !state->has_compacted &&
+    const bool was_asked =
         msy_storage_has_flag(storage, MESHSYNC_STORAGE_COMPACT | MESHSYNC_STORAGE_REPAIR);
-    const struct log_plan plan = post_may_compact(storage, NULL) != MESHSYNC_OK
-                                     ? (struct log_plan){.replaces = false}
-                                 : is_asked ? (struct log_plan){.replaces = true}
-                                            : post_plan(storage);
+    const bool is_asked = was_asked && !state->has_compacted;
+    const struct log_plan plan =
+        post_may_compact(storage, NULL) != MESHSYNC_OK ? (struct log_plan){.replaces = false}
+        : is_asked || state->wants_compaction          ? (struct log_plan){.replaces = true}
+                                                       : post_plan(storage);
     const bool compacts = plan.replaces;
     meshsync_status status = post_send(storage, plan, error);
     if (status != MESHSYNC_OK || (is_asked && !compacts)) {
@@ -345,12 +357,17 @@ meshsync_status msy_storage_log_write(struct msy_storage *storage, meshsync_erro
         known[i].flags |=
             post_replaces(storage, &known[i]) ? MSY_KNOWN_REPLACED | MSY_KNOWN_SETTLED : 0;
     }
+    state->wants_compaction = false;
     state->has_compacted = state->has_compacted || (compacts && plan.first == 0);
-    status = post_delete_replaced(storage, error);
+    /* A new node cannot compute a simultaneous tag from a snapshot, but only from the replaced
+     * envelopes. They therefore stay until the read after this upload has found no such tag. */
+    if (!(compacts && state->view.seals != 0 && state->uploads > 0) && state->view.tags.len == 0) {
+        status = post_delete_replaced(storage, error);
+    }
     status = status == MESHSYNC_OK && compacts ? msy_keys_compact(storage, error) : status;
     /* A failure to delete matters only if the caller asked for it, or if erased data remains.
      * Credentials without the right to delete are thus enough for syncing. */
-    return is_asked || status == MESHSYNC_E_CANCELLED || msy_storage_log_has_erased(storage)
+    return was_asked || status == MESHSYNC_E_CANCELLED || msy_storage_log_has_erased(storage)
                ? status
                : MESHSYNC_OK;
 }
