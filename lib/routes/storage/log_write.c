@@ -13,7 +13,7 @@
 
 #include "archive/bundle_compress.h"
 #include "archive/bundle_envelope.h"
-#include "log/compact_progress.h"
+#include "log/log.h"
 #include "storage/key_rules.h"
 #include "storage/key_supply.h"
 #include "storage/log_read.h"
