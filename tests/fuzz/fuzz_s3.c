@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes the parsers of the S3 client. The first byte selects a response, an AWS file, the output
- * of a credential_process, a URL, or the messages between meshnode and meshnode-s3. */
+ * of a credential_process or a container's agent, the URL of that agent or of a bucket, or the
+ * messages between meshnode and meshnode-s3. */
 #include <string.h>
 
 #include "drivers/s3/client.h"
+#include "drivers/s3/container_url.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -63,6 +65,25 @@ static void fuzz_settings(const struct bucket_url *url)
     }
 }
 
+/* libcurl's parser must find an allowed host in each plain URL that passes. Nothing connects. */
+static void fuzz_container(const char *text)
+{
+    struct text url = {.len = 0};
+    CURLU *parsed = curl_url();
+    char *host = NULL;
+    if (s3_container_url(text[0] == 'h' ? NULL : text, text, &url, NULL) == MESHSYNC_OK &&
+        strncmp(text_str(&url), "https:", 6) != 0 &&
+        curl_url_set(parsed, CURLUPART_URL, url.data, 0) == CURLUE_OK &&
+        curl_url_get(parsed, CURLUPART_HOST, &host, 0) == CURLUE_OK) {
+        require(host[0] == '[' || strcasecmp(host, "localhost") == 0 ||
+                strcmp(host, "169.254.170.2") == 0 || strcmp(host, "169.254.170.23") == 0 ||
+                (strncmp(host, "127.", 4) == 0 && strspn(host, "0123456789.") == strlen(host)));
+    }
+    curl_free(host);
+    curl_url_cleanup(parsed);
+    text_fini(&url);
+}
+
 /* Random bytes would never have a message's length, so they are laid over both ends of one. */
 static void fuzz_messages(struct span input)
 {
@@ -100,8 +121,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         text_add(&client.profile.config, rest.data, rest.len);
         fuzz_settings(&url);
     } else if (data[0] == 'c') {
-        require(s3_credentials_parse(&client.credentials, rest, 1, NULL) != MESHSYNC_OK ||
-                s3_is_word(text_span(&client.credentials.id)));
+        for (enum s3_json_source from = S3_FROM_COMMAND; from <= S3_FROM_CONTAINER; from++) {
+            require(s3_credentials_parse(&client.credentials, rest, from, 1, NULL) != MESHSYNC_OK ||
+                    s3_is_word(text_span(&client.credentials.id)));
+        }
+    } else if (data[0] == 'h') {
+        fuzz_container(text_str(&input));
     } else if (data[0] != 'u') {
         fuzz_messages(rest);
     } else if (msy_bucket_url_parse(text_str(&input), &url, NULL) == MESHSYNC_OK) {

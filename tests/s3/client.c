@@ -10,6 +10,7 @@
 
 #include "base/error.h"
 #include "bucket/stream.h"
+#include "drivers/s3/container_url.h"
 #include "drivers/s3/settings.h"
 #include "drivers/s3/sign.h"
 
@@ -183,6 +184,17 @@ static meshsync_status counters(struct job *job)
     return MESHSYNC_OK;
 }
 
+/* Only judges the URL, and connects to nothing. A dash is an unset variable. */
+static meshsync_status container(struct job *job)
+{
+    struct text url = {.len = 0};
+    const meshsync_status status = s3_container_url(
+        strcmp(job->words[2], "-") != 0 ? job->words[2] : NULL, job->words[3], &url, &job->error);
+    add_result(job, text_str(&url));
+    text_fini(&url);
+    return status;
+}
+
 static meshsync_status parts(struct job *job)
 {
     for (uint64_t i = 0; i < strtoull(job->words[2], NULL, 10); i++) {
@@ -196,10 +208,19 @@ static void *run(void *user)
     static const struct {
         const char *name;
         meshsync_status (*run)(struct job *job);
-    } commands[] = {{"put", put},         {"get", get},           {"remove", erase},
-                    {"list", list},       {"cancel", cancel},     {"counters", counters},
-                    {"upload", upload},   {"download", download}, {"parts", parts},
-                    {"address", address}, {"sign", sign},         {"deleted", list_deleted}};
+    } commands[] = {{"put", put},
+                    {"get", get},
+                    {"remove", erase},
+                    {"list", list},
+                    {"cancel", cancel},
+                    {"counters", counters},
+                    {"upload", upload},
+                    {"download", download},
+                    {"parts", parts},
+                    {"address", address},
+                    {"container", container},
+                    {"sign", sign},
+                    {"deleted", list_deleted}};
     struct job *job = user;
     meshsync_status status = MESHSYNC_E_UNSUPPORTED;
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {

@@ -2,6 +2,7 @@
 """Cases for other providers, the versions of deleted objects, and roles. The token service is
 always at the loopback endpoint."""
 
+import json
 import time
 import urllib.parse
 
@@ -123,4 +124,81 @@ def assumed_roles(case):
         case.equal("x-amz-security-token" in case.proxy.requests[-1].headers, True, name)
 
 
-CASES = [providers, deleted_objects, web_identity, assumed_roles]
+def container_urls(case):
+    """These addresses are only judged. They never get into the environment of a client."""
+    client = case.client()
+    case.equal(client.call("container", "/v2/id?a=b", "https://ignored.invalid"),
+               ["http://169.254.170.2/v2/id?a=b"], "the relative form comes first")
+    for relative in ("3/x", ".example.invalid/", "@example.invalid/", ":81/", "/a b", "/a\r\nb"):
+        case.fails("REFUSED", "starts with a slash", client.call, "container", relative, "-")
+    for url in ("https://any.invalid/x", "http://localhost", "http://127.9.9.9:81/x?y",
+                "http://[::1]:81/", "http://169.254.170.2/x", "http://169.254.170.23/v1",
+                "http://[fd00:ec2::23]/v1", "http://[fd00:ec2:0::23]?x"):
+        case.equal(client.call("container", "-", url), [url], url)
+    for url in ("http://example.invalid/", "http://169.254.169.254/", "http://169.254.170.24/",
+                "http://127.0.0.1.example.invalid/", "http://localhost:1@example.invalid/",
+                "http://127.0.0.1@example.invalid/", "http://[::1]@example.invalid/", "http://[::1",
+                "http://[fd00:ec2::24]/", "http://localhost/a b", "file:///x", "127.0.0.1/x",
+                "http://"):
+        case.fails("REFUSED", "loopback", client.call, "container", "-", url)
+
+
+def container_role(case):
+    def agent(request):
+        if request.target != "/role?id=1":
+            return None
+        tokens.append(request.headers.get("authorization"))
+        end = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + seconds))
+        return faults.pop() if faults else Response(200, json.dumps(
+            {"AccessKeyId": ID, "SecretAccessKey": SECRET, "Expiration": end, **more}).encode())
+
+    def client(query="", **variables):
+        return case.client(query, **NO_KEYS | variables,
+                           AWS_CONTAINER_CREDENTIALS_FULL_URI=f"{case.proxy.endpoint}/role?id=1")
+
+    tokens, faults, more, seconds, file = [], [Response(503)], {}, -1, case.file("first\n")
+    case.proxy.rule = agent
+    pod = client(AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=file, AWS_CONTAINER_AUTHORIZATION_TOKEN="x")
+    pod.put("x", b"data")
+    seconds = 3600
+    file.write_text("rotated")
+    case.equal((pod.get("x"), pod.get("x"), tokens), (b"data", b"data", ["first"] * 2 + ["rotated"]),
+               "a failure is retried, and expired keys are renewed once, with the new token")
+    tokens.clear()
+    client(AWS_CONTAINER_AUTHORIZATION_TOKEN="Basic a").list()
+    client().list()
+    client(AWS_ACCESS_KEY_ID=ID, AWS_SECRET_ACCESS_KEY=SECRET).list()
+    case.equal(tokens, ["Basic a", None], "the token is optional, and keys come first")
+    for fault, text in ((Response(403, SECRET.encode()), "HTTP 403"),
+                        (Response(200, SECRET.encode()), "JSON object"),
+                        (Response(200, b"{}"), "incomplete"),
+                        (Response(302, headers={"location": "/role?id=1"}), "HTTP 302")):
+        faults.append(fault)
+        case.fails("REFUSED", text, client().list)
+    case.fails("REFUSED", "one line", client(AWS_CONTAINER_AUTHORIZATION_TOKEN="a\r\nb: c").list)
+    case.fails("REFUSED", "cannot read the token",
+               client(AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=case.folder / "none").list)
+    if isinstance(case.server, s3_servers.Minio):
+        config = case.file(f"[profile p]\nrole_arn = {ROLE}\ncredential_source = EcsContainer\n")
+        client("?profile=p", AWS_CONFIG_FILE=config).list()
+        case.equal("x-amz-security-token" in case.proxy.requests[-1].headers, True, "a further role")
+    more["Token"] = "session"
+    case.proxy.rule = lambda request: agent(request) or error(400, "ExpiredToken")
+    tokens.clear()
+    case.fails("REFUSED", "from the container", client().list)
+    case.equal((case.proxy.requests[-1].headers["x-amz-security-token"], len(tokens)),
+               ("session", 2), "the session token is sent, and rejected keys are fetched again")
+
+
+def single_sign_on(case):
+    output = case.file(json.dumps({"Version": 1, "AccessKeyId": ID, "SecretAccessKey": SECRET}))
+    sso = "sso_session = s\nsso_account_id = 1\nsso_role_name = r\n"
+    files = {"AWS_CONFIG_FILE": case.file(
+        f"[profile both]\n{sso}credential_process = cat {output}\n[profile only]\n{sso}{KEYS}"),
+        "AWS_SHARED_CREDENTIALS_FILE": case.file("[both]\n" + KEYS.replace(SECRET, "old"))}
+    case.equal(case.client("?profile=both", **files).list(), [], "the command stands in for SSO")
+    case.fails("REFUSED", "needs SSO", case.client("?profile=only", **files).list)
+
+
+CASES = [providers, deleted_objects, web_identity, assumed_roles, container_urls, container_role,
+         single_sign_on]

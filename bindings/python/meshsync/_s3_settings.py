@@ -162,8 +162,9 @@ def s3_settings(options: Mapping[str, str] | None,
             raise (Refused if found["configured"] else Invalid)(problem)
         endpoint, region = found["endpoint"].rstrip("/") or None, found["region"]
         keys, renew_at = _keys_in(found, found["source"]), found["renew_ms"] / 1000 or math.inf
-        if found["source"] == "the web identity" and os.environ.get(_IDENTITY[0]) and not (
-                endpoint or profile or first(_STS) or given.keys() - _REGIONS):
+        is_pod = found["source"] == "the container" or (
+            found["source"] == "the web identity" and os.environ.get(_IDENTITY[0]))
+        if is_pod and not (endpoint or profile or first(_STS) or given.keys() - _REGIONS):
             keys = {}  # At AWS, both libraries renew a pod's keys even during an upload.
     if not keys and profile:
         raise Invalid(f"there are no keys for the profile {profile!r}: {problem}")

@@ -72,11 +72,18 @@ struct s3_role {
 meshsync_status s3_role_assume(struct s3_client *client, const struct s3_role *role,
                                struct s3_credentials *credentials);
 
+/* ---- container.c ---- */
+/* Asks the agent at a URL from s3_container_url(). A failure leaves `credentials` unchanged. */
+meshsync_status s3_container_fetch(struct s3_client *client, const char *url,
+                                   struct s3_credentials *credentials);
+
 /* ---- exchange.c ---- */
 /* The time by the server's clock, as far as it is known. */
 int64_t s3_now_ms(const struct s3_client *client);
 /* Sets `result` and `response`. Fails only if the request could not be prepared. */
 meshsync_status s3_exchange(struct s3_client *client, const struct s3_call *call);
+/* Does that for a GET that bypasses any proxy. An empty `authorization` is omitted. */
+void s3_exchange_unsigned(struct s3_client *client, const char *url, const char *authorization);
 
 /* ---- verdict.c ---- */
 /* Returns the status of the last exchange, and sets `next`. It never returns E_NOT_FOUND. */

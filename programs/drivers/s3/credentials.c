@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Chooses the source of credentials. No message quotes a source, and none is a metadata service. */
+/* Chooses the source of credentials. No message quotes a source. */
 #include "drivers/s3/credentials.h"
 
 #include <string.h>
@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "drivers/s3/client.h"
 #include "drivers/s3/command.h"
+#include "drivers/s3/container_url.h"
 
 enum { ID, SECRET, TOKEN, EXPIRATION, FIELDS };
 enum {
@@ -80,23 +81,30 @@ meshsync_status s3_credentials_take(struct s3_credentials *credentials, struct t
 }
 
 meshsync_status s3_credentials_parse(struct s3_credentials *credentials, struct span output,
-                                     int64_t now_ms, meshsync_error *error)
+                                     enum s3_json_source from, int64_t now_ms,
+                                     meshsync_error *error)
 {
-    static const char *const names[FIELDS] = {"AccessKeyId", "SecretAccessKey", "SessionToken",
-                                              "Expiration"};
+    const bool is_command = from == S3_FROM_COMMAND;
+    const char *const names[FIELDS] = {"AccessKeyId", "SecretAccessKey",
+                                       is_command ? "SessionToken" : "Token", "Expiration"};
     struct text fields[FIELDS] = {{.len = 0}};
     uint64_t expires_ms = 0;
-    bool good = scan_valid(output) && span_is(scan_member(output, "Version"), "1");
+    bool good = scan_valid(output) && (!is_command || span_is(scan_member(output, "Version"), "1"));
     for (size_t i = 0; good && i < FIELDS; i++) {
         const struct span value = scan_member(output, names[i]);
         good = value.data == NULL || span_is(value, "null") || scan_string(value, &fields[i]);
     }
     const meshsync_status status =
         good && credentials_expiry(&fields[EXPIRATION], &expires_ms)
-            ? s3_credentials_take(credentials, fields, "credential_process", now_ms, error)
-            : msy_fail(error, MESHSYNC_E_REFUSED,
-                       "credential_process must print a JSON object with Version 1, AccessKeyId, "
-                       "SecretAccessKey, and optionally SessionToken and an ISO 8601 Expiration");
+            ? s3_credentials_take(credentials, fields,
+                                  is_command ? "credential_process" : "the container", now_ms,
+                                  error)
+            : msy_fail(
+                  error, MESHSYNC_E_REFUSED,
+                  "%s AccessKeyId, SecretAccessKey, and optionally %s and an ISO 8601 Expiration",
+                  is_command ? "credential_process must print a JSON object with Version 1,"
+                             : "the container's credential agent must send a JSON object with",
+                  names[TOKEN]);
     for (size_t i = 0; i < FIELDS; i++) {
         text_fini(&fields[i]);
     }
@@ -111,8 +119,8 @@ static meshsync_status credentials_run(struct s3_client *client, struct span com
     credentials_copy(&line, command);
     meshsync_status status = s3_command_run(line.data, &output, &client->reply.error);
     if (status == MESHSYNC_OK) {
-        status = s3_credentials_parse(credentials, text_span(&output), s3_now_ms(client),
-                                      &client->reply.error);
+        status = s3_credentials_parse(credentials, text_span(&output), S3_FROM_COMMAND,
+                                      s3_now_ms(client), &client->reply.error);
     }
     text_fini(&line);
     text_fini(&output);
@@ -129,11 +137,13 @@ static struct keys credentials_in(struct text *file, const char *kind, const cha
                          s3_ini_get(text, kind, name, "aws_session_token")};
 }
 
-/* Keys, a command or a web identity, and the roles that are then assumed, the last one first. */
+/* Keys, a command, a container or a web identity, and the roles that are then assumed, the last one
+ * first. */
 struct plan {
     struct keys keys;
     const char *source; /* Of the keys; NULL without them. */
     struct span command;
+    struct text container; /* The URL of its agent, or empty. */
     struct s3_role roles[ROLES_MAX];
     size_t count;
 };
@@ -162,12 +172,26 @@ static bool plan_own(struct plan *plan, struct s3_profile *profile)
                      "the config file");
 }
 
+static bool plan_has_container(void)
+{
+    return s3_variable(S3_CONTAINER_RELATIVE) != NULL || s3_variable(S3_CONTAINER_FULL) != NULL;
+}
+
+static meshsync_status plan_container(struct s3_client *client, struct plan *plan)
+{
+    return s3_container_url(s3_variable(S3_CONTAINER_RELATIVE), s3_variable(S3_CONTAINER_FULL),
+                            &plan->container, &client->reply.error);
+}
+
 static meshsync_status plan_pod(struct s3_client *client, struct plan *plan, const char *profile)
 {
     const struct s3_role role = {.arn = span_of(s3_variable("AWS_ROLE_ARN")),
                                  .session = span_of(s3_variable("AWS_ROLE_SESSION_NAME")),
                                  .token_file = span_of(s3_variable("AWS_WEB_IDENTITY_TOKEN_FILE"))};
     if (plan->count > 0 || client->request.url.profile[0] != '\0' || role.token_file.data == NULL) {
+        if (plan->count == 0 && plan_has_container()) {
+            return plan_container(client, plan);
+        }
         client->lacks_source = true;
         return msy_fail(&client->reply.error, MESHSYNC_E_REFUSED,
                         "there are no S3 credentials; set AWS_ACCESS_KEY_ID and "
@@ -186,7 +210,7 @@ static meshsync_status plan_pod(struct s3_client *client, struct plan *plan, con
 static meshsync_status plan_profiles(struct s3_client *client, struct plan *plan,
                                      struct s3_profile profile, struct text *name)
 {
-    while (plan->count < ROLES_MAX && s3_profile_get(&profile, "sso_role_name").data == NULL) {
+    while (plan->count < ROLES_MAX) {
         const struct s3_role role = {.arn = s3_profile_get(&profile, "role_arn"),
                                      .session = s3_profile_get(&profile, "role_session_name"),
                                      .external_id = s3_profile_get(&profile, "external_id"),
@@ -197,13 +221,25 @@ static meshsync_status plan_profiles(struct s3_client *client, struct plan *plan
         /* A source profile's keys take precedence over its role, so it can be its own source. */
         if (role.arn.data == NULL ||
             (plan->count > 0 && s3_profile_get(&profile, "aws_access_key_id").data != NULL)) {
-            return plan_own(plan, &profile) ? MESHSYNC_OK : plan_pod(client, plan, profile.name);
+            if (s3_profile_get(&profile, "sso_role_name").data == NULL) {
+                return plan_own(plan, &profile) ? MESHSYNC_OK
+                                                : plan_pod(client, plan, profile.name);
+            }
+            /* The SDKs prefer SSO to the profile's keys, which may belong to somebody else. */
+            plan->command = s3_profile_get(&profile, "credential_process");
+            if (plan->command.data != NULL) {
+                return MESHSYNC_OK;
+            }
+            break;
         }
         plan->roles[plan->count++] = role;
+        const struct span kind = s3_profile_get(&profile, "credential_source");
         if (role.token_file.data != NULL ||
-            (span_is(s3_profile_get(&profile, "credential_source"), "Environment") &&
-             plan_variables(plan))) {
+            (span_is(kind, "Environment") && plan_variables(plan))) {
             return MESHSYNC_OK;
+        }
+        if (span_is(kind, "EcsContainer") && plan_has_container()) {
+            return plan_container(client, plan);
         }
         if (source.data == NULL || s3_profile_get(&profile, "mfa_serial").data != NULL) {
             break;
@@ -228,6 +264,7 @@ static meshsync_status plan_run(struct s3_client *client, struct plan *plan)
         plan->source != NULL
             ? credentials_set(first, plan->keys, plan->source, &client->reply.error)
         : plan->command.data != NULL ? credentials_run(client, plan->command, first)
+        : plan->container.len > 0    ? s3_container_fetch(client, text_str(&plan->container), first)
                                      : MESHSYNC_OK;
     for (size_t i = plan->count; i-- > 0;) {
         if (status == MESHSYNC_OK) {
@@ -239,9 +276,32 @@ static meshsync_status plan_run(struct s3_client *client, struct plan *plan)
     return status;
 }
 
-meshsync_status s3_credentials_update(struct s3_client *client)
+/* Runs the plan unless its last result is still current. */
+static meshsync_status plan_renew(struct s3_client *client, struct plan *plan)
 {
     struct s3_credentials *credentials = &client->credentials;
+    const int64_t now_ms = s3_now_ms(client);
+    const struct span origin = plan->count > 0           ? plan->roles[0].arn
+                               : plan->container.len > 0 ? text_span(&plan->container)
+                                                         : plan->command;
+    const bool usable = origin.len > 0 && span_is(origin, text_str(&credentials->origin)) &&
+                        now_ms < credentials->expires_ms;
+    if (usable && now_ms < credentials->renew_ms) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = plan_run(client, plan);
+    if (status == MESHSYNC_OK) {
+        credentials_copy(&credentials->origin, origin);
+    } else if (status != MESHSYNC_E_CANCELLED && usable) {
+        credentials->renew_ms = now_ms + RENEW_RETRY_MS;
+        client->next = S3_GIVE_UP;
+        status = MESHSYNC_OK;
+    }
+    return status;
+}
+
+meshsync_status s3_credentials_update(struct s3_client *client)
+{
     struct plan plan = {.count = 0};
     struct text name = {.len = 0};
     /* With their terminators in place, a copy of the profile cannot move these texts. */
@@ -251,20 +311,7 @@ meshsync_status s3_credentials_update(struct s3_client *client)
                                  ? MESHSYNC_OK
                                  : plan_profiles(client, &plan, client->profile, &name);
     text_fini(&name);
-    const int64_t now_ms = s3_now_ms(client);
-    const struct span origin = plan.count > 0 ? plan.roles[0].arn : plan.command;
-    const bool usable = origin.len > 0 && span_is(origin, text_str(&credentials->origin)) &&
-                        now_ms < credentials->expires_ms;
-    if (status != MESHSYNC_OK || (usable && now_ms < credentials->renew_ms)) {
-        return status;
-    }
-    status = plan_run(client, &plan);
-    if (status == MESHSYNC_OK) {
-        credentials_copy(&credentials->origin, origin);
-    } else if (status != MESHSYNC_E_CANCELLED && usable) {
-        credentials->renew_ms = now_ms + RENEW_RETRY_MS;
-        client->next = S3_GIVE_UP;
-        status = MESHSYNC_OK;
-    }
+    status = status == MESHSYNC_OK ? plan_renew(client, &plan) : status;
+    text_fini(&plan.container);
     return status;
 }

@@ -256,6 +256,27 @@ static void exchange_configure(struct transfer *transfer)
     }
 }
 
+/* Frees the headers. */
+static void exchange_send(struct s3_client *client, const struct s3_call *call, const char *url,
+                          struct curl_slist *headers)
+{
+    struct transfer transfer = {.client = client, .call = call, .moved_ms = driver_now_ms()};
+    exchange_configure(&transfer);
+    exchange_need(curl_easy_setopt(client->curl, CURLOPT_URL, url));
+    exchange_need(curl_easy_setopt(client->curl, CURLOPT_HTTPHEADER, headers));
+    client->reply.requests++;
+    client->detail[0] = '\0';
+    client->result = curl_easy_perform(client->curl);
+    if (client->result == CURLE_ABORTED_BY_CALLBACK && transfer.stalled) {
+        client->result = CURLE_OPERATION_TIMEDOUT;
+    }
+    exchange_need(
+        curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, &client->response.status));
+    exchange_need(curl_easy_setopt(client->curl, CURLOPT_NOPROGRESS, 1L));
+    s3_response_parse(&client->response);
+    curl_slist_free_all(headers);
+}
+
 meshsync_status s3_exchange(struct s3_client *client, const struct s3_call *call)
 {
     char md5[MD5_TEXT_BYTES] = "";
@@ -276,22 +297,23 @@ meshsync_status s3_exchange(struct s3_client *client, const struct s3_call *call
     text_printf(&url, "%s://%s%s%s%s", address->tls ? "https" : "http", address->host.data,
                 address->path.data, query.len > 0 ? "?" : "", text_str(&query));
     struct curl_slist *headers = exchange_headers(client, call, query.data, md5);
-    struct transfer transfer = {.client = client, .call = call, .moved_ms = driver_now_ms()};
-    exchange_configure(&transfer);
-    exchange_need(curl_easy_setopt(client->curl, CURLOPT_URL, url.data));
-    exchange_need(curl_easy_setopt(client->curl, CURLOPT_HTTPHEADER, headers));
-    client->reply.requests++;
-    client->detail[0] = '\0';
-    client->result = curl_easy_perform(client->curl);
-    if (client->result == CURLE_ABORTED_BY_CALLBACK && transfer.stalled) {
-        client->result = CURLE_OPERATION_TIMEDOUT;
-    }
-    exchange_need(
-        curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, &client->response.status));
-    exchange_need(curl_easy_setopt(client->curl, CURLOPT_NOPROGRESS, 1L));
-    s3_response_parse(&client->response);
-    curl_slist_free_all(headers);
+    exchange_send(client, call, url.data, headers);
     text_fini(&query);
     text_fini(&url);
     return MESHSYNC_OK;
+}
+
+void s3_exchange_unsigned(struct s3_client *client, const char *url, const char *authorization)
+{
+    static const struct s3_call call = {.method = "GET"};
+    struct curl_slist *headers = exchange_append(NULL, "Accept: application/json");
+    struct text line = {.len = 0};
+    if (authorization[0] != '\0') {
+        text_printf(&line, "Authorization: %s", authorization);
+        headers = exchange_append(headers, line.data);
+    }
+    client->address.tls = strncmp(url, "https:", strlen("https:")) == 0;
+    client->address.loopback = true;
+    exchange_send(client, &call, url, headers);
+    text_fini(&line);
 }
