@@ -66,8 +66,15 @@ class Gateway:
         return Reply(self.open(target, signed | dict(headers), method))
 
     def hub(self, path, method="GET", headers=()):
-        return Reply(self.open("/hf/" + path, {"Authorization": f"Bearer {self.keys['token']}",
-                                               **dict(headers)}, method))
+        """Also checks that huggingface_hub would raise any refusal, and not use its cache."""
+        reply = Reply(self.open("/hf/" + path, {"Authorization": f"Bearer {self.keys['token']}",
+                                                **dict(headers)}, method))
+        is_api = path.startswith("api/")
+        if reply.status >= 400 and reply.status != 501 and (
+                "/revision/" in path or "/tree/" in path if is_api else method == "HEAD"):
+            assert reply.headers["X-Error-Code"] in ("RevisionNotFound", "EntryNotFound"), path
+            assert reply.status < 500 or not is_api, path
+        return reply
 
     def pages(self, bucket, prefix, delimiter="", after="", count=1000, version=2):
         """Yields lists of keys with their sizes. A common prefix has the size None."""

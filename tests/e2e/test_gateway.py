@@ -3,6 +3,8 @@
 """The S3 and Hub endpoints list what the file system would, keep to a token's rights, and fetch
 missing bytes once. They never report unavailable data as missing, or a part as the whole."""
 
+import base64
+import hashlib
 import json
 import os
 import random
@@ -18,6 +20,7 @@ from sharers import Machine
 from support import ROOT, Place, main, until
 
 ODD = "x&<y>]]> \"q\"\\ 100%+é\u202e\r\nSet-Cookie: a"
+RCLONE = {"User-Agent": "rclone/v1.73.3"}
 BIG = random.Random(1).randbytes(6 << 20)
 
 
@@ -112,7 +115,8 @@ def versions(checks, api, ada, client):
                             ({"If-Unmodified-Since": after["Last-Modified"]}, 200),
                             ({"If-Unmodified-Since": "Fri, 24 May 2013 00:00:00 GMT"}, 412)):
         checks.equal(error_of(client.s3("/s/main/c/b", headers=headers))[0], status, f"{headers}")
-    for path, code in (("x/c/resolve/v1/a", "RepoNotFound"), ("s/x/resolve/v1/a", "RepoNotFound"),
+    for path, code in (("x/c/resolve/v1/a", "RevisionNotFound"), ("api/models/x/c", "RepoNotFound"),
+                       ("s/x/resolve/v1/a", "RevisionNotFound"),
                        ("api/models/s", "RepoNotFound"), ("s/c/resolve/now/a", "RevisionNotFound"),
                        (f"s/c/resolve/{'0' * 40}/a", "RevisionNotFound"),
                        ("s/c/resolve/v1/%0D%0A%FF", "EntryNotFound")):
@@ -128,6 +132,34 @@ def versions(checks, api, ada, client):
     api.node.stop()
     api.start()
     checks.equal(Gateway.of(api.node).hub(f"s/c/resolve/{commit}/a").body, b"v1", "an old commit")
+
+
+def md5_of(client, path):
+    reply = client.s3(path, headers=RCLONE, method="HEAD")
+    return base64.b64decode(reply.headers["x-amz-meta-md5chksum"]) if reply.status == 200 else None
+
+
+def checksums(checks, api, ada, client):
+    sizes = (0, 1, 55, 56, 63, 64, 65, 119, 120, 5000, (768 << 10) + 1, 2_000_003)
+    for size in sizes:
+        ada.write(f"sums/{size}", BIG[:size])
+    ada.write("sums/other", BIG[1:5001])
+    ada.must("push", "sums")
+    for name, data in [*((size, BIG[:size]) for size in sizes), ("other", BIG[1:5001])] * 2:
+        checks.equal(md5_of(client, f"/sums/main/{name}"), hashlib.md5(data).digest(), f"{name}")
+    listed = ElementTree.fromstring(client.s3("/sums", {"prefix": "main/0"}).body)
+    etag = client.s3("/sums/main/0").headers["ETag"]
+    checks.that(etag.endswith('-1"') and etag == listed.findtext(".//{*}ETag"), "no MD5", etag)
+    reply = client.s3("/sums/main/0", headers={"Range": "bytes=0-8388607"})
+    checks.equal((reply.status, ElementTree.fromstring(reply.body).findtext("ActualObjectSize")),
+                 (416, "0"), "a range of an empty file")
+    for size, status, span in ((0, 200, None), (5000, 206, "bytes 0-4999/5000")):
+        reply = client.s3(f"/sums/main/{size}", {"partNumber": 1})
+        checks.equal((reply.status, reply.headers["Content-Range"], reply.body),
+                     (status, span, BIG[:size]), "the only part")
+    checks.equal([error_of(client.s3("/sums/main/1", {"partNumber": part}, headers))
+                  for part, headers in ((2, {}), (0, {}), (1, {"Range": "bytes=0-"}))],
+                 [(416, "InvalidPartNumber"), *[(400, "InvalidArgument")] * 2], "other parts")
 
 
 def names(checks, api, ada, client):
@@ -307,7 +339,8 @@ def rights(checks, api, ada, client):
     running = own.open(*own.sign("GET", "/s/now/c/large"))
     ada.must("token", "revoke", "own")
     checks.that(aborted(running) is not None, "a revocation aborts a download")
-    checks.equal((own.open(link).status, own.open(saved).status, own.hub("api/models/s/c").status),
+    checks.equal((own.open(link).status, own.open(saved).status,
+                  own.hub("api/models/s/c/revision/v1").status),
                  (403, 401, 401), "a revocation ends links")
     checks.that(until(lambda: brief.s3("/s").status == 403, SECONDS) and
                 b"create --s3" in brief.s3("/s").body, "credentials expire")
@@ -406,7 +439,8 @@ def crowd(checks, client):
 
 
 def from_peers(checks, api, ada, client):
-    for name, data in (("big", BIG), ("half", BIG[::-1]), ("never", BIG[7:200_000])):
+    for name, data in (("big", BIG), ("half", BIG[::-1]), ("never", BIG[7:200_000]),
+                       ("summed", BIG[::2])):
         ada.write(f"data/{name}", data)
     ada.must("push", "data")
     ticket = ada.must("space", "invite", "data").out.strip()
@@ -414,8 +448,9 @@ def from_peers(checks, api, ada, client):
     node, client = cache_of(api.place, "cache", ticket)
     checks.equal([reply.status for reply in (
         client.s3("/data"), client.s3("/data/main/big"), client.s3("/data/now/big"),
-        client.hub("api/models/data"), client.hub("data/resolve/main/big"),
-        client.hub("data/files/resolve/main/big"))], [503] * 6, "a space that has not arrived")
+        client.hub("data/resolve/main/big", "HEAD"), client.hub("data/files/resolve/main/big"),
+        client.hub("api/models/data"), client.hub("api/models/data/revision/main"))],
+        [503] * 5 + [424] * 2, "a space that has not arrived")
     api.start(peers=[node.address()])
     assert until(lambda: client.s3("/data/main/big", method="HEAD").status == 200, SECONDS)
     client.list("data", "")
@@ -423,7 +458,9 @@ def from_peers(checks, api, ada, client):
     crowd(checks, client)
     received = node.json("content", "info", "data").one()["received_bytes"]
     checks.that(0.99 < received / len(BIG) < 1.5, "the file is fetched once", received)
-    client.s3("/data/main/half", headers={"Range": "bytes=0-9"})
+    client.s3("/data/main/half", headers={"Range": "bytes=0-9", **RCLONE})
+    digest = hashlib.md5(BIG[::2]).digest()
+    checks.equal(md5_of(client, "/data/main/summed"), digest, "a checksum fetches the file")
     api.node.stop()
     crowd(checks, client)
     half = client.open(*client.sign("GET", "/data/main/half"))
@@ -434,7 +471,10 @@ def from_peers(checks, api, ada, client):
         checks.that(b"lacks the file" in hub.result().body, "its cause", hub.result())
         checks.that(half.status == 200 and part.result() is not None, "a part is aborted")
     checks.that(b"still finds no source" in client.s3("/data/main/never").body, "a quick retry")
+    checks.equal(md5_of(client, "/data/main/never"), None, "a checksum is never omitted")
     node.run("content", "want", "data", "none")
+    node.run("content", "clean", "data", "--cache")
+    checks.equal(md5_of(client, "/data/main/summed"), digest, "a checksum is remembered")
     checks.equal(client.s3("/data/main/never").status, 503, "bytes that a rule excludes")
 
 
@@ -514,8 +554,8 @@ def test(checks):
     with Place("gateway") as place:
         api, ada = Api(checks, place), Machine(place, "ada")
         ada.env["MESHNODE_DIR"] = api.node.folder
-        for step in (listings, versions, names, escaped, resolved, pushed, rights, unfit, erased,
-                     lookups, crowded, proxied, damaged, from_peers):
+        for step in (listings, versions, checksums, names, escaped, resolved, pushed, rights, unfit,
+                     erased, lookups, crowded, proxied, damaged, from_peers):
             step(checks, api, ada, Gateway.of(api.node))
         outdated(checks, place)
         from_storage(checks, place)

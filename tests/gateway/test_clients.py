@@ -6,6 +6,7 @@ import ssl
 import subprocess
 import sys
 import urllib.request
+from functools import partial
 from pathlib import Path
 
 import pyarrow.fs
@@ -49,7 +50,26 @@ def hub(checks, api):
     checks.that(HfFileSystem().modified(f"misc/files/names/{NAMES[1]}").year > 2020, "its time")
     checks.equal({ref.name for ref in HfApi().list_repo_refs("rows/files").branches},
                  {"main", "team/best"}, "the aliases")
+    refusals(checks, api)
     login(os.environ["HF_TOKEN"])
+
+
+def refusals(checks, api):
+    import huggingface_hub as hf
+    name = "data/train-00000-of-00001.parquet"
+    calls = (partial(hf.snapshot_download, "rows/files"),
+             partial(hf.hf_hub_download, "rows/files", name),
+             partial(hf.hf_hub_download, "rows/files", name, local_dir=api.place.path("local")))
+    other = Gateway.of(api.node, "other", "--space", "misc").keys["token"]
+    for call in calls:
+        call()
+        for token, cause in (("unknown", "token"), (other, "limited to the space")):
+            try:
+                got = f"the cached {call(token=token)}"
+            except hf.errors.RevisionNotFoundError as error:
+                got = error.server_message
+            checks.that(cause in got, "a refusal is raised with its cause", got)
+    checks.that(not hf.repo_exists("none/files"), "a repository that does not exist")
 
 
 def boto(checks, api):

@@ -77,9 +77,10 @@ def follow(checks, page, machines):
     wanted = {name: data for name, data in lab.tree("minilm").items() if ".cache" not in name}
     checks.that(laptop.tree("copy") == wanted, "rclone copies the version")
     laptop.write("copy/config.json", bytes(len(wanted["config.json"])))
-    run(laptop, "sh", "-c", "! rclone check --download node:minilm/v1 copy")
+    run(laptop, "sh", "-c", "! rclone check node:minilm/v1 copy")
     run(laptop, "rclone", "sync", "--checksum", "node:minilm/v1", "copy")
     checks.that(laptop.tree("copy") == wanted, "--checksum replaces a file of the same size")
+    run(laptop, "rclone", "check", "node:minilm/v1", "copy")
     checks.that(laptop.tree("latest") == wanted, "rclone copies the tag of main")
     run(laptop, "sh", "-c", "! rclone cat --retries 1 node:minilm/.tags/v2")
     link = run(laptop, "sh", "-c", re.search("`(rclone link .*)`", page)[1]).split()[-1]

@@ -81,7 +81,12 @@ bool download_new(struct request *request, const meshsync_value *value)
 
 const char *download_content_range(const struct download *download)
 {
-    return download->range;
+    return download->range[0] != '\0' ? download->range : NULL;
+}
+
+const meshsync_value *download_value(const struct download *download)
+{
+    return &download->file.value;
 }
 
 static bool download_has_id(const meshsync_value *value, const char *wanted)
@@ -273,6 +278,19 @@ static size_t download_read(const struct request *request, uint64_t offset, char
         (void)download_timed_out(request, status);
     }
     return got;
+}
+
+bool download_peek(struct request *request, uint64_t offset, void *data, size_t *len)
+{
+    const struct download *download = request->download;
+    if (download->content == NULL && !request_check(request, download_open(request))) {
+        return false;
+    }
+    *len = io_alive(&request->ctx.io) ? download_read(request, offset, data, *len) : 0;
+    http_connection_touch(request->connection);
+    return *len > 0 || request_refuse(request, 503,
+                                      "this node cannot read the whole file; see its log, bring a "
+                                      "peer or storage that has the file online, and try again");
 }
 
 static ssize_t download_more(void *user, uint64_t position, char *data, size_t len)

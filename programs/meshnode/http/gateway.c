@@ -418,8 +418,9 @@ bool gateway_refuse_link(struct request *request, const char *path)
 
 bool gateway_offer(struct request *request, const meshsync_value *value)
 {
-    char id[LISTING_ID_BYTES];
+    char id[LISTING_ID_BYTES + sizeof S3_ETAG_SUFFIX];
     listing_file_id(value, id);
+    (void)stpcpy(id + strlen(id), request->gateway->protocol->etag_suffix);
     const bool good = request_set_etag(request, id) && download_new(request, value);
     reading_close(&request->gateway->reading);
     return good || gateway_check(request, MESHSYNC_E_NO_MEMORY);

@@ -14,6 +14,8 @@
 #include "workcopy/revision.h"
 
 #define GATEWAY_NOW "now"
+/* Marks an object of one part. Clients take an ETag without a dash for the MD5 of the file. */
+#define S3_ETAG_SUFFIX "-1"
 
 struct gateway_protocol {
     struct http_route route; /* For the metrics, the access log and the limits. */
@@ -21,6 +23,7 @@ struct gateway_protocol {
     bool (*admit)(struct request *request);
     bool (*respond)(struct request *request);
     bool (*respond_error)(struct request *request, unsigned status, const char *message);
+    const char *etag_suffix;                                     /* Follows the id of a file. */
     const char *no_space, *no_version, *no_collection, *no_file; /* Error codes. */
 };
 extern const struct gateway_protocol gateway_s3, gateway_hub;
@@ -93,5 +96,9 @@ bool s3_list(struct request *request);
 bool s3_open_version(struct request *request, const char *name);
 /* Prepares the download of a file in S3_TAGS. */
 bool s3_open_tag(struct request *request, const char *name);
+
+enum { S3_CHECKSUM_BYTES = 25 };
+/* Gets the MD5 of the prepared download in base64. The first time, this reads the whole file. */
+bool s3_checksum(struct request *request, char text[S3_CHECKSUM_BYTES]);
 
 #endif

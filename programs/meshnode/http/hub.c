@@ -31,10 +31,28 @@ static bool hub_admit(struct request *request)
                           "Hub access is read-only; use 'meshnode push', the dashboard or /v1");
 }
 
-/* A response to HEAD has no body, so a header repeats the message. */
+/* Returns true if the client has a cached answer to fall back on. A refusal can precede the parsing
+ * of the route, so this also accepts a few targets that only resemble such a request. */
+static bool hub_may_be_cached(const struct request *request, bool is_api)
+{
+    return is_api ? strstr(request->sent, "/revision/") != NULL ||
+                        strstr(request->sent, "/tree/") != NULL
+                  : request->head;
+}
+
+/* huggingface_hub answers from its cache after any error but a missing revision or file, whatever
+ * the status. Its resolve_revision() ignores the code, and does so after a status from 500 on.
+ * A response to HEAD has no body, so a header repeats the message. */
 static bool hub_respond_error(struct request *request, unsigned status, const char *message)
 {
     const struct gateway *gateway = request->gateway;
+    const bool is_api = strncmp(request->sent, "/hf/api/", strlen("/hf/api/")) == 0;
+    const bool is_route = status != 501;
+    const bool lacks_file = gateway->code == gateway->protocol->no_file;
+    const char *code = is_route && !lacks_file && hub_may_be_cached(request, is_api)
+                           ? gateway->protocol->no_version
+                           : gateway->code;
+    status = is_route && is_api && status >= 500 ? 424 : status;
     json_t *body = json_pack("{s:s}", "error", message);
     char plain[2 * CLI_MESSAGE_BYTES_MAX] = "";
     for (size_t i = 0; i < sizeof plain - 1 && message[i] != '\0'; i++) {
@@ -46,8 +64,8 @@ static bool hub_respond_error(struct request *request, unsigned status, const ch
     json_print(&request->ctx.io, body);
     json_decref(body);
     return respond_output(request, status,
-                          (const char *[]){"Content-Type", "application/json", "X-Error-Code",
-                                           gateway->code, "X-Error-Message", plain, "X-Repo-Commit",
+                          (const char *[]){"Content-Type", "application/json", "X-Error-Code", code,
+                                           "X-Error-Message", plain, "X-Repo-Commit",
                                            gateway->commit[0] != '\0' ? gateway->commit : NULL,
                                            NULL});
 }
@@ -481,6 +499,7 @@ const struct gateway_protocol gateway_hub = {
     .admit = hub_admit,
     .respond = hub_respond,
     .respond_error = hub_respond_error,
+    .etag_suffix = "",
     .no_space = "RepoNotFound",
     .no_version = "RevisionNotFound",
     .no_collection = "RepoNotFound",

@@ -211,7 +211,10 @@ const char *respond_methods(const struct request *request, char text[64]);
 bool download_new(struct request *request, const meshsync_value *value);
 /* Sends that value or a range of it, if the conditions hold for `etag`. */
 bool download_send(struct request *request, const char *name, const char *const *headers);
-/* Returns the Content-Range header. */
+const meshsync_value *download_value(const struct download *download);
+/* Reads 1 to *len bytes of that value before any response. Returns false after an error. */
+bool download_peek(struct request *request, uint64_t offset, void *data, size_t *len);
+/* Returns the Content-Range header, or NULL. */
 const char *download_content_range(const struct download *download);
 void download_free(struct download *download);
 

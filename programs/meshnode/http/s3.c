@@ -120,6 +120,10 @@ static bool s3_respond_error(struct request *request, unsigned status, const cha
     io_text(io, S3_XML "<Error>");
     (void)s3_element(io, "Code", request->gateway->code != NULL ? request->gateway->code : code);
     (void)s3_element(io, "Message", message);
+    if (status == 416) { /* AWS's transfer library recognizes an empty file by this. */
+        io_printf(io, "<ActualObjectSize>%" PRIu64 "</ActualObjectSize>",
+                  (uint64_t)value_length(download_value(request->download)));
+    }
     io_text(io, "</Error>");
     return respond_output(request, status == 401 ? 403 : status,
                           (const char *[]){"Content-Type", "application/xml", NULL});
@@ -209,7 +213,8 @@ static void s3_print_object(struct request *request, const struct listed *item)
     s3_key_element(request, "Key", item->name);
     /* Clients compare this with Last-Modified, which has whole seconds. */
     io_printf(&request->ctx.io,
-              "<LastModified>%s.000Z</LastModified><ETag>&quot;%s&quot;</ETag><Size>%" PRIu64
+              "<LastModified>%s.000Z</LastModified><ETag>&quot;%s" S3_ETAG_SUFFIX
+              "&quot;</ETag><Size>%" PRIu64
               "</Size><StorageClass>STANDARD</StorageClass></Contents>",
               time, item->id, item->bytes);
 }
@@ -293,16 +298,46 @@ static bool s3_open_object(struct request *request, char *key)
            gateway_open_file(request, gateway->collection, gateway->path);
 }
 
+/* Every file has one part, which S3 sends as a range unless it is empty. */
+static bool s3_select_part(struct request *request, const char *part)
+{
+    uint64_t number = 0;
+    if (part == NULL) {
+        return true;
+    }
+    if (!parse_u64(part, UINT64_MAX, &number) || number == 0 ||
+        request->headers[HEADER_RANGE] != NULL) {
+        return request_refuse(request, 400, "partNumber takes a number from 1, and no Range");
+    }
+    if (value_length(download_value(request->download)) > 0) {
+        request->headers[HEADER_RANGE] = "bytes=0-";
+    }
+    return number == 1 || request_refuse(gateway_code(request, "InvalidPartNumber"), 416,
+                                         "the file has one part; ask for part 1, or for a range");
+}
+
+/* rclone takes a file's MD5 from a header of its own in the answer to HEAD, and compares only sizes
+ * without it. Other clients ignore that header, and send HEAD before they read a range. */
+static bool s3_needs_checksum(const struct request *request)
+{
+    const char *agent = request_header(request, "User-Agent");
+    return request->head && agent != NULL && strncmp(agent, "rclone/", strlen("rclone/")) == 0;
+}
+
 static bool s3_respond_object(struct request *request, char *key)
 {
     const struct gateway *gateway = request->gateway;
     char date[64];
     char exact[48];
+    char md5[S3_CHECKSUM_BYTES] = "";
+    const char *part = http_parameter(&request->target, "partNumber");
     const char *type = http_parameter(&request->target, "response-content-type");
     const char *disposition = http_parameter(&request->target, "response-content-disposition");
-    if (!s3_takes(request, " response-content-type response-content-disposition ") ||
+    if (!s3_takes(request, " response-content-type response-content-disposition partNumber ") ||
         !s3_is_header(request, type) || !s3_is_header(request, disposition) ||
-        !s3_open_object(request, key) || !s3_is_unmodified(request)) {
+        !s3_open_object(request, key) || !s3_is_unmodified(request) ||
+        !s3_select_part(request, part) ||
+        (s3_needs_checksum(request) && !s3_checksum(request, md5))) {
         return respond_result(request);
     }
     for (size_t i = HEADER_IF_MATCH; i <= HEADER_IF_NONE_MATCH; i++) {
@@ -321,6 +356,8 @@ static bool s3_respond_object(struct request *request, char *key)
     /* A link may make a browser show a file, which must not get the dashboard's origin. */
     return download_send(request, gateway->path,
                          (const char *[]){"Last-Modified", date, "x-amz-meta-mtime", exact,
+                                          "x-amz-meta-md5chksum", md5[0] != '\0' ? md5 : NULL,
+                                          "x-amz-mp-parts-count", part != NULL ? "1" : NULL,
                                           "Content-Type", type, "Content-Disposition", disposition,
                                           "Content-Security-Policy", "sandbox; default-src 'none'",
                                           NULL});
@@ -352,6 +389,7 @@ const struct gateway_protocol gateway_s3 = {
     .admit = s3_admit,
     .respond = s3_respond,
     .respond_error = s3_respond_error,
+    .etag_suffix = S3_ETAG_SUFFIX,
     .no_space = "NoSuchBucket",
     .no_version = "NoSuchKey",
     .no_collection = "NoSuchKey",

@@ -39,7 +39,7 @@ function settings(page, tag, collection) {
     card("S3", muted("Read-only, in path style"), facts([
       ["Endpoint", command(`export AWS_ENDPOINT_URL=${quote(endpoint)}`)],
       ["Set up rclone", command("rclone config create node s3 provider=Other env_auth=true "
-        + `endpoint=${quote(endpoint)} global.checksum=false`)],
+        + `endpoint=${quote(endpoint)}`)],
       ["Copy with rclone", command(`rclone copy ${quote(`node:${path}`)} ${copy}`)],
       ["Address for other clients", command(`s3://${path}/`)]])),
     card("Hugging Face", muted("Read-only"), !tag
