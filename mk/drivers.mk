@@ -91,7 +91,7 @@ $(O)/s3-client: $(O)/obj/tests/s3/client.o $(S3_SHARED) \
     $(call objects,lib/foundation/bucket/bucket.c $(addprefix lib/foundation/base/,alloc.c \
         callback_wrappers.c close_on_fork.c interrupt.c)) \
     $(addprefix $(O)/obj/programs/,meshnode/bucket/unity.o \
-        drivers/s3/container_url.o drivers/s3/profile.o drivers/s3/settings.o drivers/s3/sign.o) \
+        $(addprefix drivers/s3/,backoff.o container_url.o profile.o settings.o sign.o)) \
     $(O)/libdriver-common.a | $(O)/meshnode-s3
 	$(call say,LD)$(LINK) $^ $(JANSSON_LIBS) $(SODIUM_LIBS) -ldl -lm -o $(PUBLISH)
 -include $(O)/obj/tests/s3/client.d

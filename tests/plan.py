@@ -479,7 +479,8 @@ def s3(server, label=None):
             targets=targets(flavour, "meshnode", "drivers", *goals))
 
     return [job("test_client", "asan", f"{BUILD}/asan/s3-client"), job("test_backup", "plain"),
-            *([job("test_objects", "plain")] if server == "Minio" else [])]
+            *(job(name, "plain") for name in ("test_objects", "test_throttling")
+              if server == "Minio")]
 
 
 def arm():

@@ -10,6 +10,7 @@
 
 #include "base/error.h"
 #include "bucket/stream.h"
+#include "drivers/s3/backoff.h"
 #include "drivers/s3/container_url.h"
 #include "drivers/s3/settings.h"
 #include "drivers/s3/sign.h"
@@ -53,7 +54,7 @@ static meshsync_status visit(void *user, const char *name, uint64_t size)
     struct job *job = user;
     add_result(job, name);
     text_printf(&job->result, "\t%ju", (uintmax_t)size);
-    return job->count > 3 ? backend.remove(bucket, name, &job->error) : MESHSYNC_OK;
+    return job->count > 3 ? backend.remove(backend.user, name, &job->error) : MESHSYNC_OK;
 }
 
 /* NAME OFFSET LEN FILE */
@@ -61,7 +62,7 @@ static meshsync_status get(struct job *job)
 {
     size_t len = strtoull(job->words[4], NULL, 10);
     const meshsync_status status =
-        backend.get(bucket, job->words[2], strtoull(job->words[3], NULL, 10),
+        backend.get(backend.user, job->words[2], strtoull(job->words[3], NULL, 10),
                     text_reserve(&job->data, len), &len, &job->error);
     job->data.len = len;
     return status == MESHSYNC_OK ? save(job, job->words[5]) : status;
@@ -148,20 +149,20 @@ static meshsync_status sign(struct job *job)
 static meshsync_status put(struct job *job)
 {
     load(job, job->words[3]);
-    return backend.put(bucket, job->words[2],
+    return backend.put(backend.user, job->words[2],
                        (meshsync_bytes){(const uint8_t *)job->data.data, job->data.len},
                        &job->error);
 }
 
 static meshsync_status erase(struct job *job)
 {
-    return backend.remove(bucket, job->words[2], &job->error);
+    return backend.remove(backend.user, job->words[2], &job->error);
 }
 
 /* PREFIX, and any further word to remove each object from within the callback. */
 static meshsync_status list(struct job *job)
 {
-    return backend.list(bucket, job->words[2], visit, job, &job->error);
+    return backend.list(backend.user, job->words[2], visit, job, &job->error);
 }
 
 static meshsync_status list_deleted(struct job *job)
@@ -195,6 +196,19 @@ static meshsync_status container(struct job *job)
     return status;
 }
 
+/* Lists the pauses of a transfer that is throttled forever, without waiting. */
+static meshsync_status pauses(struct job *job)
+{
+    struct s3_backoff backoff = {.failures = 1,
+                                 .attempts = (uint32_t)strtoul(job->words[2], NULL, 10),
+                                 .throttle_ms = BUCKET_THROTTLE_MS};
+    for (int ms = 0; (ms = s3_backoff_ms(&backoff)) >= 0; backoff.failures++) {
+        text_printf(&job->result, "\t%d", ms);
+        backoff.failing_ms += ms;
+    }
+    return MESHSYNC_OK;
+}
+
 static meshsync_status parts(struct job *job)
 {
     for (uint64_t i = 0; i < strtoull(job->words[2], NULL, 10); i++) {
@@ -219,6 +233,7 @@ static void *run(void *user)
                     {"parts", parts},
                     {"address", address},
                     {"container", container},
+                    {"pauses", pauses},
                     {"sign", sign},
                     {"deleted", list_deleted}};
     struct job *job = user;

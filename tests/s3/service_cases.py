@@ -162,7 +162,8 @@ def container_role(case):
     pod.put("x", b"data")
     seconds = 3600
     file.write_text("rotated")
-    case.equal((pod.get("x"), pod.get("x"), tokens), (b"data", b"data", ["first"] * 2 + ["rotated"]),
+    case.equal((pod.get("x"), pod.get("x"), tokens),
+               (b"data", b"data", ["first", "first", "rotated"]),
                "a failure is retried, and expired keys are renewed once, with the new token")
     tokens.clear()
     client(AWS_CONTAINER_AUTHORIZATION_TOKEN="Basic a").list()
@@ -181,7 +182,7 @@ def container_role(case):
     if isinstance(case.server, s3_servers.Minio):
         config = case.file(f"[profile p]\nrole_arn = {ROLE}\ncredential_source = EcsContainer\n")
         client("?profile=p", AWS_CONFIG_FILE=config).list()
-        case.equal("x-amz-security-token" in case.proxy.requests[-1].headers, True, "a further role")
+        case.equal("x-amz-security-token" in case.proxy.requests[-1].headers, True, "another role")
     more["Token"] = "session"
     case.proxy.rule = lambda request: agent(request) or error(400, "ExpiredToken")
     tokens.clear()

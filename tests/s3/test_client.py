@@ -198,6 +198,16 @@ def outages(case):
     case.fails("IO", "check the endpoint", down.get, "x")
 
 
+def backoff(case):
+    client = case.client()
+    runs = {tuple(map(int, client.call("pauses", 0))) for _ in range(50)}
+    case.equal(len(runs), 50, "pauses have jitter")
+    case.equal([run for run in runs if not (60_000 < sum(run) <= 120_000 and len(run) < 35
+                                            and run[0] <= 100 and max(run) <= 10_000)], [],
+               "growing pauses outlast a minute of throttling, and end")
+    case.equal(len(client.call("pauses", 3)), 2, "the user's limit applies")
+
+
 def processes(case):
     client, gate = case.client(), case.gate()
     case.proxy.rule = gate
@@ -286,7 +296,7 @@ def streams(case):
 
 
 def test(checks):
-    s3_kit.run(checks, [pages, streams, outages, objects, absence, damaged_upload,
+    s3_kit.run(checks, [pages, streams, outages, backoff, objects, absence, damaged_upload,
                         damaged_download, versions, processes, *SETTINGS_CASES, *SERVICE_CASES],
                [broken_program])
 

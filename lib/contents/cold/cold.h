@@ -92,6 +92,7 @@ struct msy_cold_state {
     uint64_t failing_ms, failures;
     uint64_t uploaded_bytes, downloaded_bytes;
     uint64_t jobs;       /* Counts the steps that have succeeded. */
+    uint64_t throttled;  /* Counts the answers of a bucket that asked for a pause. */
     uint64_t unreadable; /* Objects that the last scan found, and could not adopt. */
     bool is_scanned;     /* The index has been compared with the objects since the start. */
     bool is_scanning, has_scan_failed, is_fetching;

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/callback_wrappers.h"
+#include "bucket/bucket.h"
 #include "cold/jobs.h"
 #include "fs/fs.h"
 
@@ -298,6 +299,7 @@ void msy_cold_describe(struct msy_cold_space *space, struct msy_cold_state *stat
         state->failing_ms = msy_clock_mono_ms() - first->since_ms;
     }
     msy_cold_unlock(space->cold);
+    state->throttled = msy_bucket_throttled(&space->cold->tier);
 }
 
 meshsync_status msy_cold_discard(struct msy_cold *cold, const char *path)

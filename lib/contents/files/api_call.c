@@ -216,9 +216,25 @@ meshsync_status msy_content_cold_status(meshsync_space *space, meshsync_cold_sta
     return result == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : msy_files_ended(result);
 }
 
+/* Returns the activity of a failing tier, which changes while its bucket only throttles. */
+static uint64_t call_cold_activity(struct msy_content_call *call)
+{
+    const struct msy_files_request request = {.op = MSY_FILES_COLD_WAIT,
+                                              .flags = MSY_FILES_UPLOADS};
+    struct msy_files_state state = {.activity = 0};
+    meshsync_cold_status cold;
+    return msy_content_cold_status(call->space, &cold, NULL) == MESHSYNC_OK &&
+                   cold.error.status != MESHSYNC_OK &&
+                   msy_requests_call(call->space, &request, &state, sizeof state, NULL) ==
+                       MESHSYNC_OK &&
+                   state.stall == MESHSYNC_STALL_COLD_TIER
+               ? state.activity
+               : 0;
+}
+
 static meshsync_status call_await_cold(void *user, meshsync_status cause)
 {
-    const struct msy_files_state state = {.stall = MESHSYNC_STALL_COLD_TIER};
+    struct msy_files_state state = {.stall = MESHSYNC_STALL_COLD_TIER};
     struct msy_content_call *call = (struct msy_content_call *)user;
     meshsync_cold_status cold;
     if (cause == MESHSYNC_E_REFUSED &&
@@ -232,6 +248,7 @@ static meshsync_status call_await_cold(void *user, meshsync_status cause)
         return msy_fail(&call->error, MESHSYNC_E_STATE, "cannot read the file: %s",
                         cold.error.message);
     }
+    state.activity = call_cold_activity(call);
     const meshsync_status status = msy_content_call_waited(call, &state);
     call->progress.stall = MESHSYNC_STALL_NONE;
     return status;

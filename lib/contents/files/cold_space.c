@@ -144,9 +144,14 @@ bool msy_cold_space_holds(struct msy_files_space *own, const struct msy_cstore_i
            msy_backup_record_has(own->files->node->folder_fd, own->files->node->id, NULL);
 }
 
+enum { COLD_THROTTLE_MS = 120000 }; /* Callers wait as long as those of a space's storage. */
+
 uint64_t msy_cold_space_activity(const struct msy_cold_state *state)
 {
-    return state->error.status == MESHSYNC_OK ? state->jobs : 0;
+    /* A bucket that throttles is alive, and the tier asks again before a caller's default limit. */
+    return state->error.status == MESHSYNC_OK     ? state->jobs
+           : state->failing_ms < COLD_THROTTLE_MS ? state->throttled
+                                                  : 0;
 }
 
 uint64_t msy_cold_space_unsent(struct msy_files_space *own, uint64_t *activity)

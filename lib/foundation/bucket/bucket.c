@@ -16,6 +16,7 @@
 
 struct msy_bucket {
     struct msy_alloc *alloc, own_alloc;
+    struct msy_bucket_caller brief;    /* Stands for every caller that does not wait. */
     char prefix[BUCKET_KEY_BYTES + 1]; /* Empty, or ends with a slash. */
     int cancel_fd;                     /* Stays readable once it is cancelled. */
     pthread_mutex_t lock;              /* Guards the members from here to `taken`. */
@@ -59,6 +60,7 @@ meshsync_status msy_bucket_open(struct msy_alloc *alloc, const char *url,
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory for a bucket");
     }
     opened->own_alloc = own;
+    opened->brief.bucket = opened;
     opened->alloc = alloc != NULL ? alloc : &opened->own_alloc;
     opened->cancel_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (opened->cancel_fd < 0) {
@@ -214,41 +216,44 @@ static meshsync_status bucket_call_on(struct msy_bucket *bucket, struct worker *
     return status;
 }
 
-static meshsync_status bucket_call(struct msy_bucket *bucket, struct bucket_call *call,
+static meshsync_status bucket_call(const struct msy_bucket_caller *caller, struct bucket_call *call,
                                    meshsync_error *error)
 {
+    struct msy_bucket *bucket = caller->bucket;
     struct worker *worker = bucket_take(bucket);
     if (worker == NULL) {
         return msy_fail(error, MESHSYNC_E_CANCELLED,
                         "the call was interrupted, or the bucket is being closed");
     }
+    worker->request.throttle_ms =
+        caller->throttle_ms != NULL ? caller->throttle_ms(caller->user) : 0;
     const meshsync_status status = bucket_call_on(bucket, worker, call, error);
     bucket_release(bucket, worker);
     return status;
 }
 
-static meshsync_status bucket_put(void *bucket, const char *name, meshsync_bytes bytes,
+static meshsync_status bucket_put(void *caller, const char *name, meshsync_bytes bytes,
                                   meshsync_error *error)
 {
     struct bucket_call call = {
         .operation = BUCKET_PUT, .name = name, .input = bytes.data, .len = bytes.len};
-    return bucket_call(bucket, &call, error);
+    return bucket_call(caller, &call, error);
 }
 
-static meshsync_status bucket_get(void *bucket, const char *name, uint64_t offset, void *buffer,
+static meshsync_status bucket_get(void *caller, const char *name, uint64_t offset, void *buffer,
                                   size_t *len, meshsync_error *error)
 {
     struct bucket_call call = {
         .operation = BUCKET_GET, .name = name, .offset = offset, .output = buffer, .len = *len};
-    const meshsync_status status = bucket_call(bucket, &call, error);
+    const meshsync_status status = bucket_call(caller, &call, error);
     *len = status == MESHSYNC_OK ? call.len : 0;
     return status;
 }
 
-static meshsync_status bucket_remove(void *bucket, const char *name, meshsync_error *error)
+static meshsync_status bucket_remove(void *caller, const char *name, meshsync_error *error)
 {
     struct bucket_call call = {.operation = BUCKET_REMOVE, .name = name};
-    return bucket_call(bucket, &call, error);
+    return bucket_call(caller, &call, error);
 }
 
 static meshsync_status bucket_visit(const struct msy_bucket *bucket, const struct bucket_call *page,
@@ -272,10 +277,12 @@ static meshsync_status bucket_visit(const struct msy_bucket *bucket, const struc
     return status;
 }
 
-static meshsync_status bucket_pages(struct msy_bucket *bucket, enum bucket_operation operation,
-                                    const char *prefix, meshsync_cold_listed_fn visit, void *user,
+static meshsync_status bucket_pages(const struct msy_bucket_caller *caller,
+                                    enum bucket_operation operation, const char *prefix,
+                                    meshsync_cold_listed_fn visit, void *user,
                                     meshsync_error *error)
 {
+    const struct msy_bucket *bucket = caller->bucket;
     char *token = msy_resize(bucket->alloc, NULL, 0, BUCKET_TOKEN_BYTES + BUCKET_PAGE_BYTES);
     if (token == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory for a listing");
@@ -288,7 +295,7 @@ static meshsync_status bucket_pages(struct msy_bucket *bucket, enum bucket_opera
     meshsync_status status = MESHSYNC_OK;
     do {
         call.len = BUCKET_PAGE_BYTES;
-        status = bucket_call(bucket, &call, error);
+        status = bucket_call(caller, &call, error);
         if (status == MESHSYNC_OK) {
             status = bucket_visit(bucket, &call, visit, user, error);
         }
@@ -297,10 +304,10 @@ static meshsync_status bucket_pages(struct msy_bucket *bucket, enum bucket_opera
     return status;
 }
 
-static meshsync_status bucket_list(void *bucket, const char *prefix, meshsync_cold_listed_fn visit,
+static meshsync_status bucket_list(void *caller, const char *prefix, meshsync_cold_listed_fn visit,
                                    void *user, meshsync_error *error)
 {
-    return bucket_pages(bucket, BUCKET_LIST, prefix, visit, user, error);
+    return bucket_pages(caller, BUCKET_LIST, prefix, visit, user, error);
 }
 
 bool msy_bucket_is_backend(const meshsync_cold_tier *backend)
@@ -319,10 +326,10 @@ meshsync_status msy_bucket_list_deleted(const meshsync_cold_tier *backend, const
 
 bool msy_bucket_clock_offset(const meshsync_cold_tier *backend, int64_t *offset_ms)
 {
-    struct msy_bucket *bucket = backend->user;
     if (!msy_bucket_is_backend(backend)) {
         return false;
     }
+    struct msy_bucket *bucket = ((struct msy_bucket_caller *)backend->user)->bucket;
     (void)pthread_mutex_lock(&bucket->lock);
     const bool has_clock = bucket->has_clock;
     *offset_ms = bucket->clock_offset_ms;
@@ -341,15 +348,29 @@ meshsync_status msy_bucket_modified(const meshsync_cold_tier *backend, const cha
     return status;
 }
 
-static void bucket_cancel_calls(void *bucket)
+static void bucket_cancel_calls(void *caller)
 {
-    msy_bucket_cancel(bucket);
+    msy_bucket_cancel(((struct msy_bucket_caller *)caller)->bucket);
+}
+
+void msy_bucket_be_patient(meshsync_cold_tier *backend, struct msy_bucket_caller *caller)
+{
+    if (msy_bucket_is_backend(backend)) {
+        caller->bucket = ((struct msy_bucket_caller *)backend->user)->bucket;
+        backend->user = caller;
+    }
+}
+
+uint64_t msy_bucket_throttled(const meshsync_cold_tier *backend)
+{
+    const struct msy_bucket_caller *caller = backend->user;
+    return msy_bucket_is_backend(backend) ? msy_bucket_counters(caller->bucket).throttled : 0;
 }
 
 meshsync_cold_tier msy_bucket_backend(struct msy_bucket *bucket)
 {
     return (meshsync_cold_tier){.size = sizeof(meshsync_cold_tier),
-                                .user = bucket,
+                                .user = &bucket->brief,
                                 .put = bucket_put,
                                 .get = bucket_get,
                                 .remove = bucket_remove,

@@ -32,6 +32,9 @@
 #include "base/alloc.h"
 
 enum { BUCKET_CALLS_MAX = 8 }; /* Calls that run at once. Further ones wait for their turn. */
+/* How long a transfer waits for a server that throttles. It outlasts a minute of throttling even
+ * if the last pause is the longest. */
+enum { BUCKET_THROTTLE_MS = 120000 };
 
 struct msy_bucket;
 
@@ -59,6 +62,16 @@ void msy_bucket_close(struct msy_bucket *bucket);
 /* Returns the calls. The server verifies the MD5 of a put. The callback of a listing may use the
  * bucket. */
 meshsync_cold_tier msy_bucket_backend(struct msy_bucket *bucket);
+/* A user of a bucket that cannot repeat its calls later, so they wait while the server throttles. */
+struct msy_bucket_caller {
+    struct msy_bucket *bucket;
+    uint32_t (*throttle_ms)(const void *user); /* The limit for a call that begins now. */
+    const void *user;
+};
+/* Makes `backend` use `caller`, which must outlive it. Leaves other functions unchanged. */
+void msy_bucket_be_patient(meshsync_cold_tier *backend, struct msy_bucket_caller *caller);
+/* Returns the number of throttled answers so far, or 0 for other functions. */
+uint64_t msy_bucket_throttled(const meshsync_cold_tier *backend);
 /* Returns false for other functions, whose statuses have no fixed meaning. */
 bool msy_bucket_is_backend(const meshsync_cold_tier *backend);
 /* Lists the deleted objects of which versions remain, so that an erasure can remove those. A name

@@ -38,7 +38,8 @@ enum bucket_operation {
 struct bucket_request {
     uint32_t protocol;
     uint32_t operation;
-    uint32_t patient; /* 1 if the caller cannot repeat the request later. */
+    uint32_t patient;     /* 1 if the caller cannot repeat the request later. */
+    uint32_t throttle_ms; /* How long to go on retrying once the server has throttled. */
     uint64_t offset, len;
     struct bucket_url url;
     char key[BUCKET_KEY_BYTES];

@@ -8,12 +8,14 @@
 
 #include "bucket/bucket.h"
 #include "storage/directory.h"
+#include "storage/state.h"
 
 struct storage_backend {
     struct storage_backend *next;
     char url[MESHSYNC_STORAGE_URL_BYTES_MAX];
     meshsync_cold_tier functions;
-    struct msy_bucket *bucket; /* Owned, or NULL. */
+    struct msy_bucket *bucket;       /* Owned, or NULL. */
+    struct msy_bucket_caller caller; /* For calls outside a session. */
 };
 
 /* Also true for "s3:/bucket", which path libraries make of a URL. */
@@ -83,6 +85,17 @@ static struct storage_backend *backend_find(const struct msy_storages *all, cons
     return at;
 }
 
+/* A session's deadline also ends its wait for a bucket that throttles. `state` may be NULL. */
+static uint32_t backend_throttle_ms(const void *state)
+{
+    const uint64_t until_ms =
+        state != NULL ? ((const struct msy_storage_state *)state)->deadline_ms : 0;
+    const uint64_t now_ms = msy_clock_mono_ms();
+    return until_ms == 0 || until_ms > now_ms + BUCKET_THROTTLE_MS ? BUCKET_THROTTLE_MS
+           : until_ms > now_ms                                     ? (uint32_t)(until_ms - now_ms)
+                                                                   : 0;
+}
+
 /* Puts a backend first in the list. The caller holds the lock. */
 static meshsync_status backend_add(meshsync_node *node, const char *url,
                                    const meshsync_cold_tier *functions, meshsync_error *error)
@@ -111,6 +124,8 @@ static meshsync_status backend_add(meshsync_node *node, const char *url,
         msy_free(&node->alloc, made, sizeof *made);
         return status;
     }
+    made->caller.throttle_ms = backend_throttle_ms;
+    msy_bucket_be_patient(&made->functions, &made->caller);
     made->next = node->storages->backends;
     node->storages->backends = made;
     return status;
@@ -153,6 +168,9 @@ meshsync_status msy_backend_attach(struct msy_storage *storage, meshsync_error *
 {
     const meshsync_status status =
         msy_backend_get(storage->space->node, storage->url, &storage->backend, error);
+    storage->state->caller =
+        (struct msy_bucket_caller){.throttle_ms = backend_throttle_ms, .user = storage->state};
+    msy_bucket_be_patient(&storage->backend, &storage->state->caller);
     storage->has_weak_listings =
         msy_backend_is_directory(storage) && msy_directory_has_weak_listings(storage->url);
     return status;

@@ -5,6 +5,7 @@
 
 #include "access/audience.h"
 #include "access/storage_record.h"
+#include "bucket/bucket.h"
 #include "courier/view.h"
 #include "secure/envelope.h"
 #include "storage/formats.h"
@@ -16,9 +17,10 @@ struct msy_storage_state {
     struct msy_audience audience;
     struct msy_space_row_descriptor row;
     struct msy_storage_ledger ledger;
-    struct msy_buf exported;  /* Holds msy_storage.keys. */
-    uint8_t ticket_seed[32];  /* Zeros once the storage has keys for this device. */
-    uint8_t write_public[32]; /* Of msy_storage.write_key. */
+    struct msy_bucket_caller caller; /* Used by msy_storage.backend, if that is a bucket. */
+    struct msy_buf exported;         /* Holds msy_storage.keys. */
+    uint8_t ticket_seed[32];         /* Zeros once the storage has keys for this device. */
+    uint8_t write_public[32];        /* Of msy_storage.write_key. */
     /* Envelopes are signed with the device's secret key. A node that is a client of another process
      * does not hold that key, so its session loads the key and the key ring from the node's folder.
      * Both are owned, and are NULL if the node has its own. */

@@ -43,6 +43,7 @@ static meshsync_status container_verdict(struct s3_client *client, const struct 
                         curl_easy_strerror(agent->result));
     }
     if (http == 429 || http >= 500) {
+        client->reply.throttled += http == 429;
         client->next = S3_BACK_OFF;
         return msy_fail(error, http == 429 ? MESHSYNC_E_BUSY : MESHSYNC_E_IO,
                         "the container's credential agent answered HTTP %ld; try again later",

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Obtains credentials from variables, files, a command, a container or a role, and keeps them current. */
+/* Obtains and renews credentials from variables, files, a command, a container or a role. */
 #ifndef DRIVERS_S3_CREDENTIALS_H
 #define DRIVERS_S3_CREDENTIALS_H
 

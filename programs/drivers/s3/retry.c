@@ -1,18 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Repeats a request with exponential backoff, and with current credentials each time. */
-#include <sodium.h>
-
 #include "drivers/common/driver.h"
+#include "drivers/s3/backoff.h"
 #include "drivers/s3/client.h"
 #include "drivers/s3/parent.h"
-
-enum { PAUSE_MS_MIN = 100, PAUSE_MS_MAX = 10 * 1000 };
-
-/* Their pauses total up to 3 s and 2 min. The time also ends a series of slow failures. */
-static const struct patience {
-    uint32_t attempts;
-    int64_t ms;
-} brief = {6, 5 * 1000}, patient = {18, 5 * 60 * 1000};
 
 void s3_progressed(struct s3_client *client)
 {
@@ -53,22 +44,18 @@ meshsync_status s3_attempt(struct s3_client *client, const struct s3_call *call)
 
 static bool retry_pause(struct s3_client *client)
 {
-    const struct patience *patience = client->request.patient != 0 ? &patient : &brief;
-    const uint32_t chosen = client->settings.attempts;
     const int64_t now_ms = driver_now_ms();
     if (client->failures++ == 0) {
         client->failing_since_ms = now_ms;
     }
-    if (chosen != 0 ? client->failures >= chosen
-                    : client->failures >= patience->attempts ||
-                          now_ms - client->failing_since_ms >= patience->ms) {
-        return false;
-    }
-    uint32_t ms = PAUSE_MS_MIN;
-    for (uint32_t i = 1; i < client->failures; i++) {
-        ms = ms < PAUSE_MS_MAX / 2 ? 2 * ms : PAUSE_MS_MAX;
-    }
-    return s3_wait(-1, (int)(ms - randombytes_uniform(ms / 2))) == S3_ELAPSED;
+    /* A server under load also drops connections, so one throttled answer sets the patience. */
+    const int ms = s3_backoff_ms(&(struct s3_backoff){
+        .failures = client->failures,
+        .failing_ms = now_ms - client->failing_since_ms,
+        .attempts = client->settings.attempts,
+        .throttle_ms = client->reply.throttled > 0 ? client->request.throttle_ms : 0,
+        .is_patient = client->request.patient != 0});
+    return ms >= 0 && s3_wait(-1, ms) == S3_ELAPSED;
 }
 
 bool s3_retry(struct s3_client *client)

@@ -86,6 +86,7 @@ static meshsync_status role_request(struct s3_client *client, const struct s3_ro
     client->skew_ms = sts.skew_ms;
     client->fixed |= sts.fixed & S3_FIX_CLOCK;
     client->next = sts.next;
+    client->reply.throttled += status == MESHSYNC_E_BUSY;
     return status == MESHSYNC_OK
                ? status
                : msy_fail(&client->reply.error, status, "STS: %s", error->message);

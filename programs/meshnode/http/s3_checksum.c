@@ -58,7 +58,7 @@ bool s3_checksum(struct request *request, char text[S3_CHECKSUM_BYTES])
 {
     const meshsync_value *value = download_value(request->download);
     struct checksum file = {.bytes = value_length(value)};
-    /* Whoever knows a file's id in one space must learn nothing about the file in another. */
+    /* A member of one space must learn nothing about a file of another by naming its id. */
     uint8_t scope[MESHSYNC_SPACE_ID_BYTES + 1] = {value->type == MESHSYNC_VALUE_CONTENT};
     const uint8_t *space = meshsync_space_id(request->ctx.space);
     if (space != NULL) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Translates the commands for pushed paths into calls of the library. */
 #include <fcntl.h>
+#include <meshsync/interrupt.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -56,6 +57,12 @@ static void path_on_signal(int number)
     atomic_store(&path_signal, number);
 }
 
+static int32_t path_is_signalled(void *user)
+{
+    (void)user;
+    return atomic_load(&path_signal) != 0;
+}
+
 /* The first signal lets the library remove its temporary files. A second one ends the process. */
 static void path_handle_signals(void (*handler)(int))
 {
@@ -68,6 +75,8 @@ static void path_handle_signals(void (*handler)(int))
             (void)sigaction(numbers[i], &action, NULL);
         }
     }
+    /* A request to a storage reports no progress, and may wait for minutes. */
+    meshsync_set_interrupt(handler == path_on_signal ? path_is_signalled : NULL, NULL);
 }
 
 static int32_t path_progress(void *user, const meshsync_workcopy_progress *now)

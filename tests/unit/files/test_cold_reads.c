@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shows that reads download little more than they need, and that the disk caches them. The storage
  * counts the bytes. */
+#include "files/cold_space.h"
 #include "unit/files/objects.h"
 
 enum { READER = 1, FILES_MAX = 2048, MEMORY_BYTES = 64 * MIB }; /* An eighth caches blocks. */
@@ -177,13 +178,29 @@ static void cached_reads_give_way_to_new_files(void **state)
     }
 }
 
+/* Waiting callers give up once the activity has stopped changing. */
+static void a_throttled_tier_keeps_its_callers_waiting_for_a_while(void **state)
+{
+    struct msy_cold_state tier = {.error.status = MESHSYNC_E_UNREACHABLE};
+    (void)state;
+    for (tier.failing_ms = 15000; tier.failing_ms <= 180000; tier.failing_ms += 15000) {
+        const uint64_t before = msy_cold_space_activity(&tier);
+        tier.failures++;
+        assert_int_equal(msy_cold_space_activity(&tier), before);
+        tier.throttled++;
+        assert_int_equal(msy_cold_space_activity(&tier) != before, tier.failing_ms < 120000);
+    }
+}
+
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {COLD_TEST(images_cost_what_they_need),
-                                       COLD_TEST(files_below_a_block_cost_what_they_need),
-                                       COLD_TEST(parts_of_large_files_cost_what_they_need),
-                                       COLD_TEST(the_disk_caches_the_reads_of_programs_and_peers),
-                                       COLD_TEST(cached_reads_give_way_to_new_files)};
+    const struct CMUnitTest tests[] = {
+        COLD_TEST(images_cost_what_they_need),
+        COLD_TEST(files_below_a_block_cost_what_they_need),
+        COLD_TEST(parts_of_large_files_cost_what_they_need),
+        COLD_TEST(the_disk_caches_the_reads_of_programs_and_peers),
+        COLD_TEST(cached_reads_give_way_to_new_files),
+        cmocka_unit_test(a_throttled_tier_keeps_its_callers_waiting_for_a_while)};
     if (argc > 1) {
         cmocka_set_test_filter(argv[1]);
     }
