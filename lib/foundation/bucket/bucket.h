@@ -62,7 +62,7 @@ void msy_bucket_close(struct msy_bucket *bucket);
 /* Returns the calls. The server verifies the MD5 of a put. The callback of a listing may use the
  * bucket. */
 meshsync_cold_tier msy_bucket_backend(struct msy_bucket *bucket);
-/* A user of a bucket that cannot repeat its calls later, so they wait while the server throttles. */
+/* A caller that cannot repeat its calls later, so they wait while the server throttles. */
 struct msy_bucket_caller {
     struct msy_bucket *bucket;
     uint32_t (*throttle_ms)(const void *user); /* The limit for a call that begins now. */
