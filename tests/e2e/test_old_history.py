@@ -163,10 +163,12 @@ def pruned_history(checks, team):
 
 
 def test(checks):
-    with Place("old-history") as place, Bucket(place) as bucket:
-        team = Team(checks, bucket)
-        for case in (requests, simultaneous_reader, kills, damage, large_index, pruned_history):
-            case(checks, team)
+    # A prune keeps the record of each version, so its case starts with few versions.
+    for cases in (requests, simultaneous_reader, kills, damage), (large_index, pruned_history):
+        with Place("old-history") as place, Bucket(place) as bucket:
+            team = Team(checks, bucket)
+            for case in cases:
+                case(checks, team)
 
 
 if __name__ == "__main__":
