@@ -55,8 +55,8 @@ class Bucket(http.server.ThreadingHTTPServer):
     def __init__(self, place):
         super().__init__(("127.0.0.1", 0), Handler)
         self.place, self.objects, self.requests, self.actors = place, {}, [], {}
-        self.is_read_only = False
         self.ahead_s, self.dates = 0, {}
+        self.is_read_only, self.archived = False, set()
         self.changed = threading.Condition()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
@@ -78,7 +78,8 @@ class Bucket(http.server.ThreadingHTTPServer):
                 "ListVersionsResult", "Version",
                 "<VersionId>null</VersionId><IsLatest>true</IsLatest>")
             items = "".join(f"<{item}><Key>data/{key}</Key><Size>{len(self.objects[key])}</Size>"
-                            f"{more}</{item}>" for key in sorted(self.names(name)))
+                            f"<StorageClass>{'GLACIER' if key in self.archived else 'GLACIER_IR'}"
+                            f"</StorageClass>{more}</{item}>" for key in sorted(self.names(name)))
             return 200, {}, f"<{root}><IsTruncated>false</IsTruncated>{items}</{root}>".encode()
         if verb != "GET" and self.is_read_only:
             return 403, {}, b"<Error><Code>AccessDenied</Code></Error>"
@@ -90,6 +91,8 @@ class Bucket(http.server.ThreadingHTTPServer):
             return 204, {}, b""
         if name not in self.objects:
             return 404, {}, b"<Error><Code>NoSuchKey</Code></Error>"
+        if name in self.archived:
+            return 403, {}, b"<Error><Code>InvalidObjectState</Code></Error>"
         first, last = map(int, re.findall(r"\d+", wanted))
         data, size = self.objects[name][first:last + 1], len(self.objects[name])
         return 206, {"Content-Range": f"bytes {first}-{first + len(data) - 1}/{size}",

@@ -4,6 +4,7 @@
 damage gives errors and never wrong bytes, and pruning and erasure free the bytes."""
 
 import random
+import re
 import shutil
 import sys
 
@@ -101,6 +102,92 @@ def damage(checks, bucket):
                  "a prune removes only the space's own objects")
 
 
+def flip(bucket, name, at):
+    data = bucket.objects[name]
+    bucket.objects[name] = data[:at] + bytes([data[at] ^ 1]) + data[at + 1:]
+
+
+def is_sick(member):
+    return "storage is damaged" in member.run("doctor").out
+
+
+def reporting(checks, bucket):
+    """Damage that only a job has seen reaches the owner, whose unchanged files repair it."""
+    ada, job, _ = pushed(bucket, {"a": noise(300000), "b": noise(9000)})
+    key = re.search(r"msk1\S+", ada.must("share", "d", "--read-key", "jobs").out)[0]
+    ada.must("push", "d")
+    (pack,) = bucket.names("packs/")
+    flip(bucket, pack, 99999)
+    checks.that(pack in job.run("clone", key, "d").err, "a job meets the damage")
+    ada.must("push", "d")
+    job.must("clone", key, "d")
+    checks.that(job.tree("d") == ada.tree("d"), "a push without changes repairs it")
+    ada.must("prune", "d", "--keep", "1", "--grace", "0s", "--yes")
+    (pack,) = bucket.names("packs/")  # The damaged one has gone, with its report.
+
+    flip(bucket, pack, 99999)
+    bucket.is_read_only = True
+    ada.run("tag", "d", "main", "--check")
+    checks.that(ada.run("content", "verify", "d").code and is_sick(ada), "doctor knows")
+    bucket.is_read_only = False
+    checks.that("content verify" in ada.run("push", "d").err, "an unreported pack stops a push")
+    ada.run("content", "verify", "d")
+    ada.must("push", "d")
+    checks.that(not is_sick(ada), "a repair ends the finding")
+
+    bucket.archived.update(bucket.names("packs/"))
+    ada.must("push", "d")
+    checks.that(pull_again(ada).code == 0 and job.tree("d") == ada.tree("d"), "an archived pack")
+
+
+def verifying(checks, bucket):
+    ada, _, _ = pushed(bucket, {"lost": noise(300000), "spared": noise(9000)})
+    ada.must("tag", "d", "v1", "--at", "main")
+    (pack,) = bucket.names("packs/")
+    shutil.rmtree(ada.home / "d")
+    ada.write("d/new", noise(9000))
+    ada.must("push", "d", "--tag", "v2", "--force")
+    checks.equal(ada.must("content", "verify", "d", "--json").one()["count"], 3, "all is read")
+    good = bucket.objects[pack]
+    flip(bucket, pack, 99999)
+    for line in "tag d v1 --check", "content verify d", "storage sync d":
+        answer = ada.run(*line.split())
+        checks.that(answer.code > 0 and re.search(r"files/lost, in .*v1", answer.err)
+                    and "spared" not in answer.err and "v2" not in answer.err, line, answer)
+    ada.must("tag", "d", "v2", "--check")
+    checks.that("files/lost" in ada.must("push", "d").err and is_sick(ada), "other versions")
+    ada.must("prune", "d", "--keep", "1", "--grace", "0s", "--yes")
+    bucket.objects[pack] = good
+    ada.must("content", "verify", "d")
+    checks.that(not is_sick(ada) and not bucket.names("packs/damaged"), "a restored pack counts")
+
+    for prefix in "log/", "keys/":
+        name = bucket.names(prefix)[-1]
+        flip(bucket, name, len(bucket.objects[name]) - 2)
+        answer = ada.run("content", "verify", "d")
+        checks.that(answer.code > 0 and name in answer.err and is_sick(ada), prefix, answer)
+        ada.must("storage", "repair", "d")
+        ada.must("content", "verify", "d")
+    before = set(bucket.names("log/"))
+    ada.must("tag", "d", "v3", "--at", "main")
+    for name in set(bucket.names("log/")) - before:
+        del bucket.objects[name]
+    checks.that("lost changes" in ada.run("content", "verify", "d").err, "a lost envelope")
+
+
+def damaged_node(checks, bucket):
+    ada, bob, data = bucket.machine("ada"), bucket.machine("bob"), noise(9000)
+    ada.write("d/a", data)
+    ada.must("push", "d")
+    (stored,) = ada.home.rglob("*.pack")
+    bad = stored.read_bytes().replace(data[:9], bytes(9))
+    stored.write_bytes(bad)
+    answer = bob.run("clone", ada.serve("d")[1], "d", "--timeout", "2s")
+    checks.that(answer.code > 0 and "are damaged" in answer.err, "a clone names damage", answer)
+    answer = pull_again(ada, "--timeout", "1s")
+    checks.that(answer.code > 0 and "damaged data" in answer.err, "so does its node", answer)
+
+
 def removing(checks, bucket):
     files = {"old": noise(400000), "kept": noise(200000), "secret": noise(5000)}
     ada, bob, ticket = pushed(bucket, files)
@@ -191,7 +278,8 @@ def any_space(checks, bucket):
 
 
 def test(checks):
-    for case in costs, resuming, damage, removing, reinstating, revoking, any_space:
+    for case in (costs, resuming, damage, reporting, verifying, damaged_node, removing,
+                 reinstating, revoking, any_space):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("packs") as place, Bucket(place) as bucket:
                 case(checks, bucket)

@@ -204,7 +204,6 @@ def damaged_before_clean(checks, team):
         file.write(bytes(16))
     fails(checks, ada.run("content", "clean", "images", "--cache"), 0, f"{pack.name} is damaged")
     checks.that(holds(ada.home / "meshnode-data", old), "the only intact copy stays")
-    pack.unlink()
     ada.must("storage", "repair", "images")
     team.pulls(ada, second, "--at", "second")
     team.pulls(ada, team.first, "--at", "first")

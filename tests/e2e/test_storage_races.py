@@ -150,10 +150,15 @@ def tag_races(team):
     tagger.run()
     team.end_old("the tagger obeys markers", tagger, prune, fails=False)
 
-    team.begin_old()
-    prune, tagger = team.prune(), team.tagger()
-    assert tagger.run(until="PUT log/")
-    team.end_old("the tagger misses the packs", tagger, prune, fails=True)
+    for is_edited in False, True:  # An unedited working copy replaces the packs.
+        team.begin_old()
+        team.dan.write("d/weights", "edited" if is_edited else team.old_files["weights"])
+        prune, tagger = team.prune(), team.tagger()
+        assert tagger.run(until="PUT log/")
+        prune.run()
+        tagger.run()
+        team.dan.write("d/weights", team.old_files["weights"])
+        team.end_old("the tagger misses the packs", tagger, prune, fails=is_edited)
 
 
 def offline_tags(team):

@@ -279,7 +279,7 @@ def lost_packs(scene, checks):
         lose()
         for _ in range(2):
             answer = b.run("storage", "sync", "s", seconds=SECONDS)
-            checks.that("neither in the storage" in answer.err, "a loss is reported", answer)
+            checks.that(answer.code > 0 and f"c/{key}" in answer.err, "a loss fails it", answer)
         do(a, "storage", verb, "s")
         checks.equal(b.run("storage", "sync", "s", seconds=SECONDS).err, "", "until it is repaired")
         checks.that(value(b, key) == text, f"{verb} uploads again after {lose.__name__}")
@@ -295,11 +295,16 @@ def lost_packs(scene, checks):
 
     disk = disk.with_name("pushed")
     do(a, "push", scene.place.path("file"), "--to", disk)
-    delete()
     for verb in "sync", "repair":
-        checks.that("or push" in a.run("storage", verb, "file").err, f"{verb} of a pushed path")
-    do(a, "push", scene.place.path("file"))
-    checks.equal(a.run("storage", "sync", "file").err, "", "a push uploads its files again")
+        delete()
+        do(a, "storage", verb, "file")
+        checks.that(size(disk) > 400_000, f"{verb} uploads from the working copy")
+    delete()
+    with open(scene.place.path("file"), "a") as file:
+        file.write("an edit")
+    answer = a.run("storage", "sync", "file")
+    checks.that(answer.code > 0 and "or push" in answer.err and not disk.joinpath("packs").exists(),
+                "but no edit", answer)
 
 
 def wanted_files(scene, checks):

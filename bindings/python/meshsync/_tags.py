@@ -105,10 +105,8 @@ class TagsMixin(_core.Space):
         """Verify that this node's data at a tag matches the data that was originally tagged.
 
         Reads all data at the tag and returns its digest. Raises Conflict on a mismatch, and
-        NotFound if this node lacks an intact copy of a tagged file that its rules want.
+        NotFound if this node lacks an intact copy of a tagged file. If the space has a storage,
+        it reads the files there too, and this node needs only those that its rules want.
         """
-        digest, missing = _core.tag_check(self, tag)
-        if missing:
-            warn(f"this node does not store {missing} of the tag's files: check them on a node "
-                 "that keeps all files")
+        digest, _ = _core.tag_check(self, tag)
         return digest

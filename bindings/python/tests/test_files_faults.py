@@ -77,9 +77,10 @@ def test_checking_a_tag_verifies_its_files(pair):
     here.files("t").write("f", noise(5000))
     here.tag("v1")
     there.wait(here.alias("prod", "v1"))
-    with pytest.warns(ms.ArgumentWarning, match="does not store 1 "):
-        digest = there.check("prod")
-    assert here.check("v1") == digest
+    with pytest.raises(ms.NotFound, match="does not store 1 "):
+        there.check("prod")
+    there.files("t").read("f")
+    assert here.check("v1") == there.check("prod")
     damage(here)
     with pytest.raises(ms.NotFound, match="no intact copy of 1 "):
         here.check("v1")

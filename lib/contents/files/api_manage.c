@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "files/api_cold.h"
+#include "files/availability.h"
 #include "files/pack_hooks.h"
 #include "files/pins.h"
 #include "files/references.h"
@@ -519,6 +520,7 @@ meshsync_status meshsync_content_verify(meshsync_space *space,
     meshsync_status status = msy_content_call_begin(&call, space, options, 0);
     status = status == MESHSYNC_OK ? manage_maintain(&call, MSY_FILES_VERIFY, report) : status;
     status = status == MESHSYNC_OK && report->damaged == 0 ? manage_check_lost(&call) : status;
+    status = status == MESHSYNC_OK ? msy_availability_verify_storage(&call, NULL, report) : status;
     return msy_content_call_end(&call, status, "verifying the files", error);
 }
 

@@ -6,6 +6,7 @@
 #include "files/api_call.h"
 #include "files/commit_gate.h"
 #include "files/ignored.h"
+#include "files/pack_hooks.h"
 #include "files/policy.h"
 #include "files/references.h"
 #include "files/spaces.h"
@@ -91,6 +92,7 @@ struct tag_check {
     struct msy_content_call call;
     struct msy_files_space own; /* Only a store, which may be NULL, a row and the rules. */
     uint64_t missing, wanted;
+    bool has_files;
 };
 
 static meshsync_status availability_visit(void *user, struct msy_view *view,
@@ -104,6 +106,7 @@ static meshsync_status availability_visit(void *user, struct msy_view *view,
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK &&
            (status = msy_references_next(view, entry, &index, &reference)) == MESHSYNC_OK) {
+        check->has_files = true;
         status = check->own.store != NULL
                      ? msy_cstore_check(check->own.store, &reference.root, &progress)
                      : MESHSYNC_E_NOT_FOUND;
@@ -153,6 +156,20 @@ static meshsync_status availability_scan(struct tag_check *check, const char *ta
     return msy_files_ended(status);
 }
 
+meshsync_status msy_availability_verify_storage(struct msy_content_call *call, const char *tag,
+                                                meshsync_content_report *report)
+{
+    const struct msy_cstore_progress progress = msy_content_call_work(call);
+    struct msy_packs *packs = NULL;
+    if (!msy_pack_hooks.has_storage(call->space)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_pack_hooks.open(call->space, &progress, &packs, &call->error);
+    status = status == MESHSYNC_OK ? msy_pack_hooks.verify(packs, tag, report) : status;
+    msy_pack_hooks.close(packs);
+    return status;
+}
+
 meshsync_status msy_availability_check_tag(meshsync_space *space, const char *tag,
                                            uint64_t *missing, meshsync_error *error)
 {
@@ -167,12 +184,21 @@ meshsync_status msy_availability_check_tag(meshsync_space *space, const char *ta
     meshsync_status status =
         msy_content_call_begin(&check->call, (meshsync_space *)space->handle, NULL, 0);
     status = status == MESHSYNC_OK ? availability_scan(check, tag) : status;
-    *missing = check->missing;
+    const bool has_storage = msy_pack_hooks.has_storage(space);
+    *missing = has_storage ? 0 : check->missing;
     if (status == MESHSYNC_OK && check->wanted > 0) {
         status = msy_fail(&check->call.error, MESHSYNC_E_NOT_FOUND,
                           "this node has no intact copy of %llu of the files at tag \"%s\": wait "
                           "for them to arrive from a peer, or add them again",
                           (unsigned long long)check->wanted, tag);
+    } else if (status == MESHSYNC_OK && *missing > 0) {
+        status = msy_fail(&check->call.error, MESHSYNC_E_NOT_FOUND,
+                          "this node does not store %llu of the files at tag \"%s\", so it cannot "
+                          "check them: pin them here, or check the tag on a node that keeps all "
+                          "files",
+                          (unsigned long long)*missing, tag);
+    } else if (status == MESHSYNC_OK && check->has_files) {
+        status = msy_availability_verify_storage(&check->call, tag, NULL);
     }
     status = msy_content_call_end(&check->call, status, "checking the tag's files", error);
     msy_free(&space->node->alloc, check, sizeof *check);

@@ -4,12 +4,15 @@
 #ifndef MSY_FILES_AVAILABILITY_H
 #define MSY_FILES_AVAILABILITY_H
 
-#include "files/common.h"
+#include "files/api_call.h"
 
 bool msy_availability_lacks(meshsync_space *space, meshsync_bytes payload);
 meshsync_status msy_availability_check_put(meshsync_space *space, const meshsync_value *value,
                                            meshsync_error *error);
 meshsync_status msy_availability_check_tag(meshsync_space *space, const char *tag,
                                            uint64_t *missing, meshsync_error *error);
+/* Runs the hook `verify` of files/pack_hooks.h, if the space has a storage. */
+meshsync_status msy_availability_verify_storage(struct msy_content_call *call, const char *tag,
+                                                meshsync_content_report *report);
 
 #endif

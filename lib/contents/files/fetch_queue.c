@@ -131,7 +131,7 @@ static uint64_t queue_prefetching_bytes(struct msy_files_space *own)
     for (size_t i = 0; i < list->len / sizeof *roots; i++) {
         if (msy_transfer_progress(own->files->transfer, own->space->number, roots[i].id,
                                   &progress) &&
-            progress.reason != MSY_TRANSFER_NO_SOURCE) {
+            progress.reason != MSY_TRANSFER_NO_SOURCE && progress.reason != MSY_TRANSFER_DAMAGED) {
             bytes += roots[i].size;
             roots[kept++] = roots[i];
         }
@@ -308,7 +308,10 @@ static bool queue_admits(struct msy_files_space *own, const struct msy_transfer_
     const uint64_t bytes = wanted - msy_files_min(wanted, info.present_bytes);
     if (bytes <= queue->room_bytes ||
         ((info.flags & MSY_CSTORE_PASSING) != 0 && bytes <= queue->spare_bytes)) {
-        const uint64_t taken = is_started && progress.reason == MSY_TRANSFER_NO_SOURCE ? 0 : bytes;
+        const uint64_t taken = is_started && (progress.reason == MSY_TRANSFER_NO_SOURCE ||
+                                              progress.reason == MSY_TRANSFER_DAMAGED)
+                                   ? 0
+                                   : bytes;
         queue->room_bytes -= msy_files_min(taken, queue->room_bytes);
         queue->spare_bytes -= msy_files_min(taken, queue->spare_bytes);
         return true;

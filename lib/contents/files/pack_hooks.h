@@ -48,6 +48,10 @@ struct msy_pack_hooks {
     meshsync_status (*release)(struct msy_packs *packs); /* See msy_packs_release(). */
     /* Fails unless all wants are done. A missing or damaged one does not stop the others. */
     meshsync_status (*read)(struct msy_packs *packs, const struct msy_pack_read *read);
+    /* Reads the files of a tag or, with NULL, all objects, which it adds to `report`. Returns
+     * E_STORE_CORRUPT, and names the files, unless a new node could get them all. */
+    meshsync_status (*verify)(struct msy_packs *packs, const char *tag,
+                              meshsync_content_report *report);
     void (*stop)(struct msy_files *files);
 
     /* ---- In the owner, with the turn. They do nothing in a space without a storage. ---- */

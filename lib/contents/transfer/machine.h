@@ -144,6 +144,8 @@ struct xfer_fetch {
     bool has_rivals;   /* A partial source says that it is fetching too. */
     bool is_shared;    /* Partial sources have reported bytes. */
     bool has_news;     /* Asking again may succeed. */
+
+    bool has_met_damage; /* A source has sent bytes that failed verification. */
 };
 
 /* How a changed range lies in the base. An edge is anchored if an identical chunk adjoins it. */

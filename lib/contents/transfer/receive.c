@@ -22,6 +22,7 @@ static void receive_blame(struct xfer_request *request)
     msy_span_encode(request->kind == MSY_GET_LIST ? xfer_span(first, first + 1) : request->range, 0,
                     out);
     msy_xfer_request_free(request);
+    source->fetch->has_met_damage = true;
     msy_xfer_source_reject(source, XFER_DAMAGED);
     source->asked_us = peer->space->transfer->now_us;
     peer->record = -1;

@@ -520,7 +520,9 @@ static void search_report(struct xfer_fetch *fetch, struct xfer_job *job, unsign
 static enum msy_transfer_reason search_reason(const struct xfer_fetch *fetch,
                                               const struct xfer_want *want)
 {
-    enum msy_transfer_reason reason = MSY_TRANSFER_NO_SOURCE;
+    /* A peer drops the chunks that it finds damaged, and then merely lacks them. */
+    enum msy_transfer_reason reason =
+        fetch->has_met_damage ? MSY_TRANSFER_DAMAGED : MSY_TRANSFER_NO_SOURCE;
     if (!msy_xfer_want_is_allowed(fetch, want)) {
         return MSY_TRANSFER_METERED;
     }

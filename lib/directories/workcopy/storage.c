@@ -7,9 +7,12 @@
 #include <stdio.h>
 
 #include "api/check_arguments.h"
+#include "bucket/bucket.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "secure/crypto.h"
+#include "storage/pack_audit.h"
+#include "storage/pack_damage.h"
 #include "storage/pack_format.h"
 #include "storage/pack_tags.h"
 #include "storage/packs.h"
@@ -308,7 +311,7 @@ static meshsync_status storage_stamp(struct msy_wc_call *call, const char *id, u
     const meshsync_cold_tier *backend = &call->storage.session->backend;
     memset(stamp, 0, STORAGE_STAMP_BYTES);
     (void)storage_stamp_add(stamp, id, 0);
-    return backend->list(backend->user, MSY_PACK_PACKS, storage_stamp_add, stamp, call->error);
+    return msy_bucket_list_marked(backend, MSY_PACK_PACKS, storage_stamp_add, stamp, call->error);
 }
 
 meshsync_status msy_wc_storage_begin_push(struct msy_wc_call *call, const char *base)
@@ -318,10 +321,12 @@ meshsync_status msy_wc_storage_begin_push(struct msy_wc_call *call, const char *
     msy_buf_init(&saved, call->alloc, 2 * sizeof stamp);
     const bool has_saved = !msy_wc_is_keeper(call) &&
                            msy_wc_read_file(call->record.dir_fd, STORAGE_STAMP_NAME, &saved) == 0;
-    meshsync_status status = msy_packs_offer_tags(call->storage.packs);
+    meshsync_status status = msy_packs_check_reported(call->storage.packs);
+    status = status == MESHSYNC_OK ? msy_packs_offer_tags(call->storage.packs) : status;
     status = status == MESHSYNC_OK && has_saved ? storage_stamp(call, base, stamp) : status;
-    const bool is_same =
-        has_saved && msy_bytes_equal(msy_buf_bytes(&saved), msy_bytes(stamp, sizeof stamp));
+    const bool is_same = status == MESHSYNC_OK && has_saved &&
+                         msy_packs_health_get(call->storage.packs) == MSY_PACKS_WHOLE &&
+                         msy_bytes_equal(msy_buf_bytes(&saved), msy_bytes(stamp, sizeof stamp));
     msy_buf_fini(&saved);
     return status != MESHSYNC_OK || is_same ? status : msy_wc_storage_prepare(call);
 }
@@ -344,10 +349,12 @@ static meshsync_status storage_supply_file(struct msy_wc_call *call, bool is_fil
     return status;
 }
 
-meshsync_status msy_wc_storage_supply(struct msy_wc_call *call, const struct msy_wc_listing *files)
+/* Uploads what this machine has, and lists the rest in `gaps`. Sets *lacks if there is any. */
+static meshsync_status storage_supply_own(struct msy_wc_call *call,
+                                          const struct msy_wc_listing *files, struct msy_buf *gaps,
+                                          bool *lacks)
 {
     struct msy_packs *packs = call->storage.packs;
-    char shown[MSY_WC_SHOWN_BYTES];
     struct msy_wc_entry entry;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < files->count; i++) {
@@ -356,18 +363,78 @@ meshsync_status msy_wc_storage_supply(struct msy_wc_call *call, const struct msy
             continue;
         }
         status = msy_packs_add_stored(packs, &entry.root);
-        if (status == MESHSYNC_E_NOT_FOUND) {
+        if (status == MESHSYNC_E_NOT_FOUND || msy_packs_is_damage(packs, status)) {
             status = storage_supply_file(call, files->is_file, &entry);
         }
         if (status == MESHSYNC_OK && !msy_packs_have(packs, &entry.root)) {
-            return msy_fail(call->error, MESHSYNC_E_NOT_FOUND,
-                            "neither the storage nor this machine has %s of %s; push from a copy "
-                            "that has the file, and then push here again",
-                            msy_wc_show(entry.path, shown), call->shown);
+            *lacks = true;
+            status = msy_packs_want_gaps(packs, &entry.root, gaps);
         }
         status = status == MESHSYNC_OK ? msy_wc_tick(call) : status;
     }
-    return status == MESHSYNC_OK ? msy_packs_flush(packs) : status;
+    return status;
+}
+
+static meshsync_status storage_check_supplied(struct msy_wc_call *call,
+                                              const struct msy_wc_listing *files)
+{
+    enum { NAMED_MAX = 10 }; /* 'content verify' names more. */
+    char first[MSY_WC_SHOWN_BYTES], shown[MSY_WC_SHOWN_BYTES];
+    struct msy_wc_entry entry;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < files->count; i++) {
+        msy_wc_listing_at(files, i, &entry);
+        if (msy_packs_have(call->storage.packs, &entry.root)) {
+            continue;
+        }
+        if (count++ == 0) {
+            (void)msy_wc_show(entry.path, first);
+        } else if (count <= NAMED_MAX) {
+            msy_wc_note(call, "%s is missing too", msy_wc_show(entry.path, shown));
+        }
+    }
+    if (count == 0) {
+        return MESHSYNC_OK;
+    }
+    if (count > NAMED_MAX) {
+        msy_wc_note(call, "so are %" PRIu32 " more files", count - NAMED_MAX);
+    }
+    msy_packs_health_set(call->storage.packs, MSY_PACKS_LACKING);
+    return msy_fail(call->error, MESHSYNC_E_NOT_FOUND,
+                    "neither the storage nor this machine has %s of %s; push from a copy "
+                    "that has the file, and then push here again",
+                    first, call->shown);
+}
+
+meshsync_status msy_wc_storage_supply(struct msy_wc_call *call, const struct msy_wc_listing *files)
+{
+    struct msy_packs *packs = call->storage.packs;
+    struct msy_buf gaps;
+    bool lacks = false;
+    msy_buf_init(&gaps, call->alloc, MSY_PACK_LIST_BYTES_MAX);
+    meshsync_status status = storage_supply_own(call, files, &gaps, &lacks);
+    status = status == MESHSYNC_OK ? msy_packs_salvage(packs, &gaps) : status;
+    msy_buf_fini(&gaps);
+    /* The uploads are kept even if files remain, so that two partial copies can complete it. */
+    status = status == MESHSYNC_OK ? msy_packs_flush(packs) : status;
+    return status == MESHSYNC_OK && lacks ? storage_check_supplied(call, files) : status;
+}
+
+/* The version is whole now, but damage may also concern others, which do not fail its push. */
+static void storage_review(struct msy_wc_call *call)
+{
+    struct msy_packs *packs = call->storage.packs;
+    bool has_damage = false;
+    for (uint32_t i = 1; i < packs->packs.end && !has_damage; i++) {
+        has_damage = packs->packs.items[i].is_listed && !msy_pack_is_sound(&packs->packs.items[i]);
+    }
+    /* Only a prepared session has listed the packs. A loss without damage is no news. */
+    if (call->storage.is_prepared &&
+        (has_damage || msy_packs_health_get(packs) != MSY_PACKS_WHOLE) &&
+        msy_packs_audit(packs) == MESHSYNC_E_STORE_CORRUPT && has_damage) {
+        msy_wc_note(call, "other versions may be incomplete: %s", call->error->message);
+    }
+    msy_error_clear(call->error);
 }
 
 struct storage_restock {
@@ -498,6 +565,7 @@ meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
         status = storage_merge(call);
     }
     if (status == MESHSYNC_OK) {
+        storage_review(call);
         storage_note_guests(call);
     }
     return status;

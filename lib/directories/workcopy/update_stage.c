@@ -5,10 +5,13 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include <meshsync/stats.h>
+
 #include "files/bulk.h"
 #include "folder/names.h"
 #include "fs/fs.h"
 #include "secure/crypto.h"
+#include "workcopy/report.h"
 #include "workcopy/update.h"
 
 struct stage {
@@ -112,6 +115,18 @@ static int32_t stage_progress(void *user, const meshsync_content_progress *progr
            msy_wc_forward_progress(call, progress) != 0;
 }
 
+/* A node drops the bytes that it finds damaged, so the failure itself only says that they lack. */
+static void stage_note_damage(struct msy_wc_call *call)
+{
+    meshsync_stats stats = {.size = sizeof stats};
+    if (meshsync_node_stats(meshsync_space_node(call->space), &stats) == MESHSYNC_OK &&
+        stats.damage > 0) {
+        msy_wc_note(call,
+                    "this machine's node has found damaged data on its disk; 'meshnode content "
+                    "verify' checks the rest, and a push from an intact copy replaces it");
+    }
+}
+
 static meshsync_status stage_fetch(struct stage *stage, uint32_t count)
 {
     struct msy_wc_call *call = stage->update->call;
@@ -131,6 +146,7 @@ static meshsync_status stage_fetch(struct stage *stage, uint32_t count)
         *call->error = stage->revoked;
         return stage->revoked.status;
     }
+    stage_note_damage(call);
     struct msy_wc_sides sides = {.path = ""};
     char shown[MSY_WC_SHOWN_BYTES];
     if (fetch.failed_index < count) {

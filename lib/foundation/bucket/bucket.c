@@ -304,15 +304,36 @@ static meshsync_status bucket_pages(const struct msy_bucket_caller *caller,
     return status;
 }
 
+struct bucket_visitor {
+    meshsync_cold_listed_fn visit;
+    void *user;
+};
+
+static meshsync_status bucket_unmark(void *user, const char *name, uint64_t bytes)
+{
+    const struct bucket_visitor *visitor = user;
+    return visitor->visit(visitor->user, name, bytes & ~MSY_BUCKET_ARCHIVED);
+}
+
 static meshsync_status bucket_list(void *caller, const char *prefix, meshsync_cold_listed_fn visit,
                                    void *user, meshsync_error *error)
 {
-    return bucket_pages(caller, BUCKET_LIST, prefix, visit, user, error);
+    struct bucket_visitor visitor = {visit, user};
+    return bucket_pages(caller, BUCKET_LIST, prefix, bucket_unmark, &visitor, error);
 }
 
 bool msy_bucket_is_backend(const meshsync_cold_tier *backend)
 {
     return backend->list == bucket_list;
+}
+
+meshsync_status msy_bucket_list_marked(const meshsync_cold_tier *backend, const char *prefix,
+                                       meshsync_cold_listed_fn visit, void *user,
+                                       meshsync_error *error)
+{
+    return msy_bucket_is_backend(backend)
+               ? bucket_pages(backend->user, BUCKET_LIST, prefix, visit, user, error)
+               : backend->list(backend->user, prefix, visit, user, error);
 }
 
 meshsync_status msy_bucket_list_deleted(const meshsync_cold_tier *backend, const char *prefix,

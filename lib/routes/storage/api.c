@@ -14,6 +14,8 @@
 #include "storage/log_read.h"
 #include "storage/log_tags.h"
 #include "storage/marker.h"
+#include "storage/pack_audit.h"
+#include "storage/pack_damage.h"
 #include "storage/session.h"
 
 _Static_assert(MESHSYNC_STORAGE_URL_BYTES_MAX == MSY_TICKET_ADDRESS_BYTES_MAX, "a ticket holds it");
@@ -324,14 +326,18 @@ static meshsync_status api_sync(struct msy_storage *storage, const struct storag
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "a visit that only receives cannot compact or repair");
     }
-    const meshsync_status status = msy_storage_visit(storage, error);
-    /* The files of a pushed path are fetched by a pull, or in the background. */
-    if (status != MESHSYNC_OK || msy_storage_has_flag(storage, MESHSYNC_STORAGE_NO_FILES) ||
-        meshsync_collection_find(storage->space->handle, MSY_VERSIONS_COLLECTION, &versions,
-                                 NULL) == MESHSYNC_OK) {
+    meshsync_status status = msy_storage_visit(storage, error);
+    if (status != MESHSYNC_OK || msy_storage_has_flag(storage, MESHSYNC_STORAGE_NO_FILES)) {
         return status;
     }
-    return api_check_files(storage->space, call->options, error);
+    /* The files of a pushed path are fetched by a pull, or in the background. */
+    if (meshsync_collection_find(storage->space->handle, MSY_VERSIONS_COLLECTION, &versions,
+                                 NULL) != MESHSYNC_OK) {
+        status = api_check_files(storage->space, call->options, error);
+    }
+    return status == MESHSYNC_OK && !msy_storage_has_flag(storage, MESHSYNC_STORAGE_RECEIVE)
+               ? msy_packs_audit_sync(storage, error)
+               : status;
 }
 
 meshsync_status meshsync_storage_sync(meshsync_space *space,
@@ -412,6 +418,7 @@ static meshsync_status api_describe(struct msy_storage *storage, meshsync_storag
     info->synced_ms = msy_get_be64(outcome.synced_ms);
     info->status = (int32_t)msy_get_be32(outcome.status);
     memcpy(info->problem, outcome.problem, sizeof info->problem);
+    msy_packs_describe_health(storage, info);
     memcpy(info->url, state->place.url, sizeof info->url);
     memcpy(info->local_url, state->place.local_url, sizeof info->local_url);
     for (size_t i = 0; i < state->ledger.envelopes.len / sizeof *known; i++) {

@@ -7,6 +7,7 @@
 #include "files/relayed_fetch.h"
 #include "files/spaces.h"
 #include "files/worker.h"
+#include "storage/pack_audit.h"
 #include "storage/pack_read.h"
 #include "storage/pack_release.h"
 #include "storage/packs.h"
@@ -565,6 +566,7 @@ const struct msy_pack_hooks msy_pack_hooks = {.has_storage = fetcher_has_storage
                                               .have = msy_packs_have,
                                               .release = msy_packs_release,
                                               .read = msy_packs_read,
+                                              .verify = msy_packs_verify,
                                               .stop = fetcher_stop,
                                               .ask = fetcher_ask,
                                               .await = fetcher_await,

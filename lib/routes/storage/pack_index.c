@@ -4,6 +4,7 @@
 
 #include "bucket/bucket.h"
 #include "storage/pack_cache.h"
+#include "storage/pack_damage.h"
 
 enum {
     PACK_TAIL_BYTES = 32 << 10, /* Holds the catalog of a few large files. */
@@ -22,9 +23,33 @@ struct pack_listing {
     uint64_t fingerprint, stamp;
 };
 
-static uint64_t pack_stamp(const uint8_t *id, uint64_t bytes)
+static uint64_t pack_stamp(const uint8_t *id, uint64_t bytes, bool is_archived)
 {
-    return msy_get_be64(id + MSY_STORAGE_KEY_ID_BYTES) ^ bytes;
+    return msy_get_be64(id + MSY_STORAGE_KEY_ID_BYTES) ^ bytes ^
+           (is_archived ? MSY_BUCKET_ARCHIVED : 0);
+}
+
+static uint64_t pack_report_stamp(const uint8_t *id)
+{
+    return msy_get_be64(id + MSY_PACK_ID_BYTES - sizeof(uint64_t));
+}
+
+static meshsync_status pack_listed_report(struct pack_listing *listing, const char *name)
+{
+    const size_t start = strlen(MSY_PACK_REPORTS);
+    uint8_t id[MSY_PACK_ID_BYTES];
+    uint32_t number = 0;
+    if (strncmp(name, MSY_PACK_REPORTS, start) != 0 || !msy_pack_parse_name("", name + start, id)) {
+        return MESHSYNC_OK;
+    }
+    listing->stamp += pack_report_stamp(id);
+    const meshsync_status status =
+        listing->table != NULL ? msy_packs_enter(listing->packs, listing->table, id, &number)
+                               : MESHSYNC_OK;
+    if (number != 0) {
+        listing->table->items[number].is_reported = true;
+    }
+    return status;
 }
 
 static meshsync_status pack_listed(void *user, const char *name, uint64_t bytes)
@@ -32,10 +57,12 @@ static meshsync_status pack_listed(void *user, const char *name, uint64_t bytes)
     struct pack_listing *listing = user;
     uint8_t id[MSY_PACK_ID_BYTES];
     uint32_t number = 0;
+    const bool is_archived = (bytes & MSY_BUCKET_ARCHIVED) != 0;
+    bytes &= ~MSY_BUCKET_ARCHIVED;
     if (!msy_pack_parse_name(listing->prefix, name, id)) {
-        return MESHSYNC_OK;
+        return pack_listed_report(listing, name);
     }
-    listing->stamp += pack_stamp(id, msy_pack_plain_bytes(bytes));
+    listing->stamp += pack_stamp(id, msy_pack_plain_bytes(bytes), is_archived);
     listing->fingerprint += msy_get_be64(id + MSY_STORAGE_KEY_ID_BYTES);
     const meshsync_status status =
         listing->table != NULL ? msy_packs_enter(listing->packs, listing->table, id, &number)
@@ -48,6 +75,7 @@ static meshsync_status pack_listed(void *user, const char *name, uint64_t bytes)
         pack->is_retired = listing->packs->has_news = true;
     } else {
         pack->is_listed = true;
+        pack->is_archived = is_archived;
         pack->is_known = pack->is_known && pack->bytes == msy_pack_plain_bytes(bytes);
         pack->bytes = msy_pack_plain_bytes(bytes);
     }
@@ -61,9 +89,9 @@ static meshsync_status pack_list(struct pack_listing *listing, struct msy_pack_t
     listing->table = table;
     listing->prefix = prefix;
     for (uint32_t i = 1; table != NULL && prefix == table->prefix && i < table->end; i++) {
-        table->items[i].is_listed = false;
+        table->items[i].is_listed = table->items[i].is_reported = false;
     }
-    return backend->list(backend->user, prefix, pack_listed, listing, listing->packs->error);
+    return msy_bucket_list_marked(backend, prefix, pack_listed, listing, listing->packs->error);
 }
 
 meshsync_status msy_packs_exist(struct msy_packs *packs, bool *exist)
@@ -80,7 +108,8 @@ uint64_t msy_packs_stamp(const struct msy_packs *packs, uint64_t *count)
     *count = 0;
     for (uint32_t i = 1; i < packs->packs.end; i++) {
         const struct msy_pack *pack = &packs->packs.items[i];
-        stamp += pack->is_listed ? pack_stamp(pack->id, pack->bytes) : 0;
+        stamp += pack->is_listed ? pack_stamp(pack->id, pack->bytes, pack->is_archived) : 0;
+        stamp += pack->is_reported ? pack_report_stamp(pack->id) : 0;
         *count += pack->is_listed ? 1 : 0;
     }
     return stamp;

@@ -207,8 +207,8 @@ meshsync_status msy_packs_explain(const struct msy_packs *packs, const struct ms
 {
     if (job->status == MESHSYNC_E_STORE_CORRUPT) {
         return msy_fail(error, job->status,
-                        "the storage's object %s is damaged; restore it, or delete it and upload "
-                        "again from a device that has the files",
+                        "the storage's object %s is damaged; verify the storage on a device that "
+                        "has the files, and push or sync there",
                         job->object.name);
     }
     if (job->status == MESHSYNC_E_STORE_VERSION) {
@@ -322,9 +322,19 @@ static int pack_part_order(const void *a, const void *b)
                : (left->extent > right->extent) - (left->extent < right->extent);
 }
 
-meshsync_status msy_packs_cover(struct msy_packs *packs, const struct msy_content_root *root,
-                                struct msy_cstore_range range, bool is_reader,
-                                struct msy_buf *parts)
+/* Which packs count. */
+enum pack_standard { PACK_LISTED, PACK_READABLE, PACK_LASTING };
+
+static bool pack_meets(const struct msy_pack *pack, enum pack_standard standard)
+{
+    return (standard == PACK_LISTED || msy_pack_is_sound(pack)) &&
+           (standard == PACK_LASTING ? !pack->is_retired && (pack->is_listed || pack->is_pending)
+                                     : pack->is_listed);
+}
+
+static meshsync_status pack_cover(struct msy_packs *packs, const struct msy_content_root *root,
+                                  struct msy_cstore_range range, enum pack_standard standard,
+                                  struct msy_buf *parts)
 {
     meshsync_status status = MESHSYNC_OK;
     msy_buf_reset(&packs->candidates);
@@ -335,8 +345,7 @@ meshsync_status msy_packs_cover(struct msy_packs *packs, const struct msy_conten
         const struct msy_pack *pack = &packs->packs.items[extent->pack];
         const struct msy_pack_part part = {extent->range, i, pack->is_retired};
         if (extent->range.first < range.end && extent->range.end > range.first && !extent->is_bad &&
-            (is_reader ? pack->is_listed
-                       : !pack->is_retired && (pack->is_listed || pack->is_pending))) {
+            pack_meets(pack, standard)) {
             status = msy_buf_append(&packs->candidates, &part, sizeof part);
         }
     }
@@ -360,21 +369,50 @@ meshsync_status msy_packs_cover(struct msy_packs *packs, const struct msy_conten
     return status;
 }
 
-bool msy_packs_have(struct msy_packs *packs, const struct msy_content_root *root)
+static bool pack_has_gap(const struct msy_buf *list)
+{
+    const struct msy_pack_part *parts = (const void *)list->data;
+    bool has_gap = false;
+    for (size_t i = 0; !has_gap && i < list->len / sizeof *parts; i++) {
+        has_gap = parts[i].extent == 0;
+    }
+    return has_gap;
+}
+
+meshsync_status msy_packs_cover(struct msy_packs *packs, const struct msy_content_root *root,
+                                struct msy_cstore_range range, bool is_reader,
+                                struct msy_buf *parts)
+{
+    const meshsync_status status =
+        pack_cover(packs, root, range, is_reader ? PACK_READABLE : PACK_LASTING, parts);
+    return status == MESHSYNC_OK && is_reader && pack_has_gap(parts)
+               ? pack_cover(packs, root, range, PACK_LISTED, parts)
+               : status;
+}
+
+static bool pack_covers(struct msy_packs *packs, const struct msy_content_root *root,
+                        enum pack_standard standard)
 {
     struct msy_buf list;
     if (root->size <= MSY_CONTENT_INLINE_BYTES_MAX) {
         return true;
     }
     msy_buf_init(&list, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
-    bool has = msy_packs_cover(packs, root, (struct msy_cstore_range){0, root->size}, false,
-                               &list) == MESHSYNC_OK;
-    const struct msy_pack_part *parts = (const void *)list.data;
-    for (size_t i = 0; has && i < list.len / sizeof *parts; i++) {
-        has = parts[i].extent != 0;
-    }
+    const bool covers = pack_cover(packs, root, (struct msy_cstore_range){0, root->size}, standard,
+                                   &list) == MESHSYNC_OK &&
+                        !pack_has_gap(&list);
     msy_buf_fini(&list);
-    return has;
+    return covers;
+}
+
+bool msy_packs_have(struct msy_packs *packs, const struct msy_content_root *root)
+{
+    return pack_covers(packs, root, PACK_LASTING);
+}
+
+bool msy_packs_lack(struct msy_packs *packs, const struct msy_content_root *root)
+{
+    return !pack_covers(packs, root, PACK_READABLE);
 }
 
 /* ---- Pending packs ---- */

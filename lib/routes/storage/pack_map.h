@@ -33,7 +33,16 @@ struct msy_pack {
     bool is_known;      /* Its catalog, or an index's records, are in the map. */
     bool is_pending;    /* Its upload has not ended. */
     bool is_chosen;     /* The current prune or merge of indexes will delete it. */
+
+    bool is_archived : 1; /* Its storage class allows no direct reads. */
+    bool is_reported : 1; /* The storage has a report of its damage. See pack_damage.h. */
+    bool has_failed : 1;  /* A read of this session has found it damaged or archived. */
 };
+/* Writers treat the contents of an unsound pack as missing, and readers try it last. */
+static inline bool msy_pack_is_sound(const struct msy_pack *pack)
+{
+    return !pack->is_archived && !pack->is_reported && !pack->has_failed;
+}
 struct msy_pack_table {
     const char *prefix;
     struct msy_pack *items;
@@ -101,8 +110,11 @@ meshsync_status msy_packs_new(struct msy_storage *storage, struct msy_packs **pa
 /* Waits for running requests, and discards what was not flushed. Accepts NULL. */
 void msy_packs_free(struct msy_packs *packs);
 
-/* True if a content is inline, or is complete in packs that are unretired or await the flush. */
+/* True if a content is inline, or is complete in sound packs that are unretired or await the
+ * flush. */
 bool msy_packs_have(struct msy_packs *packs, const struct msy_content_root *root);
+/* True if a part of a content is in no sound pack. A retired one counts, as its prune copies it. */
+bool msy_packs_lack(struct msy_packs *packs, const struct msy_content_root *root);
 meshsync_status msy_packs_tick(void *user);
 /* Returns 0 for an unknown id. */
 uint32_t msy_packs_find(const struct msy_pack_table *table, const uint8_t *id);
@@ -127,9 +139,9 @@ struct msy_cstore_entry msy_packs_entry(const struct msy_pack_extent *extent);
 uint32_t msy_packs_next_extent(const struct msy_packs *packs, const struct msy_content_root *root,
                                uint32_t after);
 /* Divides a range of a content into consecutive parts, and stores them in `parts` as struct
- * msy_pack_part. A reader needs bytes that exist now, so it gets listed packs, even retired ones. A
- * writer needs bytes that will last, so it gets unretired packs, even those still being
- * uploaded. */
+ * msy_pack_part. A reader needs bytes that exist now, so it gets listed packs, even retired ones,
+ * and unsound ones if the others leave a gap. A writer needs bytes that will last, so it gets
+ * sound, unretired packs, even those still being uploaded. */
 meshsync_status msy_packs_cover(struct msy_packs *packs, const struct msy_content_root *root,
                                 struct msy_cstore_range range, bool is_reader,
                                 struct msy_buf *parts);

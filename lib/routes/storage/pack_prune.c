@@ -7,6 +7,7 @@
 #include "files/all_references.h"
 #include "storage/marker.h"
 #include "storage/merge_rule.h"
+#include "storage/pack_damage.h"
 #include "storage/packs.h"
 #include "storage/state.h"
 #include "storage/storage_time.h"
@@ -112,6 +113,18 @@ static bool pack_is_wasteful(struct pack_pruner *pruner, const struct msy_pack *
     return !is_young;
 }
 
+/* An unsound pack stays while a file has no other copy, so that restoring it brings that back. */
+static bool pack_awaits_restore(const struct pack_pruner *pruner, const struct msy_pack *pack)
+{
+    for (uint32_t i = 0; !pruner->is_erasure && !msy_pack_is_sound(pack) && i < pack->count; i++) {
+        const struct msy_pack_extent *extent = &pruner->packs->extents[pack->first + i];
+        if (extent->is_referenced && msy_packs_lack(pruner->packs, &extent->root)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Also chooses the packs of other prunes, which may have been killed. Returns false for none. */
 static bool pack_choose(struct pack_pruner *pruner)
 {
@@ -120,11 +133,11 @@ static bool pack_choose(struct pack_pruner *pruner)
     pruner->result.spared_bytes = 0;
     for (uint32_t i = 1; i < table->end; i++) {
         struct msy_pack *pack = &table->items[i];
-        pack->is_chosen =
-            pack->is_listed
-                ? pack->is_known && (pack->is_retired ||
+        pack->is_chosen = pack->is_listed
+                              ? pack->is_known && !pack_awaits_restore(pruner, pack) &&
+                                    (pack->is_retired ||
                                      (!pruner->only_finishes && pack_is_wasteful(pruner, pack)))
-                : pack->is_retired;
+                              : pack->is_retired;
         pack->is_retired = pack->is_retired || pack->is_chosen;
         has_chosen = has_chosen || pack->is_chosen;
     }
@@ -245,6 +258,7 @@ static meshsync_status pack_delete_chosen(struct pack_pruner *pruner)
         if (pack->is_chosen) {
             pruner->result.freed_bytes += pack->is_listed ? pack->bytes : 0;
             pack->is_listed = pack->is_retired = pack->is_chosen = false;
+            msy_packs_withdraw(packs, i);
         }
     }
     return status;
@@ -340,7 +354,8 @@ static meshsync_status pack_find_merge(const struct msy_packs *packs, struct msy
     for (uint32_t i = 1; i < packs->packs.end && status == MESHSYNC_OK; i++) {
         const struct msy_pack *pack = &packs->packs.items[i];
         const struct pack_small small = {pack->bytes, i};
-        if (pack->is_listed && pack->is_known && pack->bytes < PACK_SMALL_BYTES) {
+        if (pack->is_listed && pack->is_known && msy_pack_is_sound(pack) &&
+            pack->bytes < PACK_SMALL_BYTES) {
             status = msy_buf_append(list, &small, sizeof small);
         }
     }

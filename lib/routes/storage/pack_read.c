@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "fs/fs.h"
+#include "storage/pack_damage.h"
 #include "storage/pack_index.h"
 
 enum {
@@ -127,6 +128,9 @@ static meshsync_status pack_reopen_pieces(struct pack_reader *reader,
         reader->is_outdated = true;
     } else {
         (void)msy_packs_explain(packs, job, &reader->failure);
+    }
+    if (msy_packs_is_damage(packs, job->status)) {
+        msy_packs_report(packs, job->number);
     }
     for (size_t i = 0; i < job->pieces_count && status == MESHSYNC_OK; i++) {
         struct pack_piece piece = pack_pieces_of(job)[i];

@@ -46,8 +46,8 @@ static meshsync_status release_read_batch(struct release *release)
     return status;
 }
 
-/* The node's copy may be the only intact one. Any damage fails the whole release, because its
- * remedy deletes a pack, together with the intact contents in it. */
+/* The node's copy may be the only intact one. Any damage fails the whole release, because it
+ * makes the other contents of that pack count as missing too. */
 static meshsync_status release_read_back(struct release *release)
 {
     struct msy_cstore_info info = {.is_used = false};

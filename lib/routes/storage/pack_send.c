@@ -3,67 +3,23 @@
  * that were last confirmed let a visit without news skip all but one listing. */
 #include "storage/pack_send.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
 
-#include "access/relay_record.h"
+#include "archive/working_files.h"
 #include "base/internal_collections.h"
 #include "files/policy.h"
 #include "files/spaces.h"
 #include "files/worker.h"
+#include "fs/fs.h"
+#include "fs/kernel.h"
+#include "storage/pack_damage.h"
 #include "storage/pack_index.h"
 #include "storage/pack_write.h"
 #include "storage/state.h"
 
-/* The row has its number, the checksum of the URL, and the marks. */
-enum { PACK_MARKS_AT = 5, PACK_MARKS_BYTES = PACK_MARKS_AT + 8 * MSY_PACKS_MARKS };
 enum { PACK_PAGE_NAMES = 1000 }; /* One request lists this many. */
 enum { PACK_ORDER_BYTES = 80 };  /* Of a path, to put the files of a directory together. */
-
-static meshsync_status pack_marks_read(const struct msy_packs *packs, uint8_t row[PACK_MARKS_BYTES])
-{
-    const struct msy_storage *storage = packs->storage;
-    struct msy_store_txn *txn = NULL;
-    meshsync_bytes value;
-    memset(row, 0, PACK_MARKS_BYTES);
-    row[0] = MSY_STORAGE_ROW_FILES;
-    msy_put_be32(row + 1, msy_crc32c(0, storage->url, strlen(storage->url)));
-    meshsync_status status = msy_node_begin_read(storage->space->node, &txn, packs->error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_relay_row_get(txn, storage->space->number, MSY_STORAGE_ROW_FILES, &value);
-    if (status == MESHSYNC_OK && value.len == PACK_MARKS_BYTES - 1 &&
-        memcmp(value.data, row + 1, PACK_MARKS_AT - 1) == 0) {
-        memcpy(row + 1, value.data, value.len);
-    }
-    msy_node_end_read(txn);
-    return status;
-}
-
-static uint8_t *pack_mark(uint8_t *row, enum msy_packs_mark mark)
-{
-    return row + PACK_MARKS_AT + sizeof(uint64_t) * mark;
-}
-
-meshsync_status msy_packs_mark_get(struct msy_packs *packs, enum msy_packs_mark mark,
-                                   uint64_t *value)
-{
-    uint8_t row[PACK_MARKS_BYTES];
-    const meshsync_status status = pack_marks_read(packs, row);
-    *value = msy_get_be64(pack_mark(row, mark));
-    return status;
-}
-
-meshsync_status msy_packs_mark_put(struct msy_packs *packs, enum msy_packs_mark mark,
-                                   uint64_t value)
-{
-    uint8_t row[PACK_MARKS_BYTES];
-    const meshsync_status status = pack_marks_read(packs, row);
-    msy_put_be64(pack_mark(row, mark), value);
-    return status == MESHSYNC_OK ? msy_relay_submit(packs->storage->space, MSY_REPLICA_RELAY,
-                                                    msy_bytes(row, sizeof row), packs->error)
-                                 : status;
-}
 
 struct pack_unsent {
     uint8_t order[PACK_ORDER_BYTES];
@@ -74,10 +30,11 @@ struct pack_sender {
     struct msy_packs *packs;
     struct msy_files_space *own;
     struct msy_files_space rows; /* Reads the worker's rows without the turn. */
-    struct msy_buf unsent, parts;
-    uint64_t lost;              /* See MSY_PACKS_LOST. */
-    uint64_t current, complete; /* Fingerprints of the contents, and of those that are here. */
-    bool has_gaps;              /* The storage lacks a content that this node lacks too. */
+    struct msy_buf unsent;
+    struct msy_buf absent, gaps; /* Roots, and wants for msy_packs_salvage(). */
+    uint64_t lost;               /* See MSY_PACKS_LOST. */
+    uint64_t current, complete;  /* Fingerprints of the contents, and of those that are here. */
+    bool has_gaps;               /* The storage lacks a content that this node lacks too. */
     struct msy_cstore_use use;
 };
 
@@ -111,19 +68,12 @@ static meshsync_status pack_list_unsent(struct pack_sender *sender,
     return msy_buf_append(&sender->unsent, &unsent, sizeof unsent);
 }
 
-/* A content in a retired pack is not lost, because the prune will copy it. */
-static meshsync_status pack_count_lost(struct pack_sender *sender,
-                                       const struct msy_content_root *root)
+/* Notes a content that the node's store cannot supply. */
+static meshsync_status pack_note_absent(struct pack_sender *sender,
+                                        const struct msy_content_root *root)
 {
-    const meshsync_status status = msy_packs_cover(
-        sender->packs, root, (struct msy_cstore_range){0, root->size}, true, &sender->parts);
-    const struct msy_pack_part *parts = (const void *)sender->parts.data;
-    bool is_lost = false;
-    for (size_t i = 0; i < sender->parts.len / sizeof *parts; i++) {
-        is_lost = is_lost || parts[i].extent == 0;
-    }
-    sender->lost += is_lost ? 1 : 0;
-    return status;
+    sender->has_gaps = true;
+    return msy_buf_append(&sender->absent, root, sizeof *root);
 }
 
 /* Computes the fingerprints and, with `lists`, compares the contents with the map. */
@@ -143,9 +93,8 @@ static meshsync_status pack_survey(struct pack_sender *sender, bool lists)
         sender->current += is_current ? msy_get_be64(info.root.id) : 0;
         sender->complete += is_current && info.is_complete ? msy_get_be64(info.root.id + 8) : 0;
         if (is_current && lists && !msy_packs_have(sender->packs, &info.root)) {
-            sender->has_gaps = sender->has_gaps || !info.is_complete;
             status = info.is_complete ? pack_list_unsent(sender, &info.root)
-                                      : pack_count_lost(sender, &info.root);
+                                      : pack_note_absent(sender, &info.root);
         }
     }
     return msy_files_ended(status);
@@ -156,27 +105,96 @@ static int pack_unsent_order(const void *a, const void *b)
     return memcmp(a, b, PACK_ORDER_BYTES + MSY_CONTENT_ID_BYTES);
 }
 
+/* Only by id, because the listing of a working copy lacks the height of each tree. */
+static int pack_root_order(const void *a, const void *b)
+{
+    return memcmp(((const struct msy_content_root *)a)->id,
+                  ((const struct msy_content_root *)b)->id, MSY_CONTENT_ID_BYTES);
+}
+
+static meshsync_status pack_tick_reading(void *packs, uint64_t done_bytes, uint64_t total_bytes)
+{
+    (void)done_bytes;
+    (void)total_bytes;
+    return msy_packs_tick(packs);
+}
+
+/* The file is hashed first, so that no edit is uploaded that the user has not pushed. */
+static meshsync_status pack_send_working(void *user, const struct msy_content_root *listed,
+                                         const char *path)
+{
+    const struct pack_sender *sender = user;
+    struct msy_packs *packs = sender->packs;
+    const struct msy_cstore_progress reading = {.report = pack_tick_reading, .user = packs};
+    struct msy_cstore_added added;
+    const struct msy_content_root *root =
+        bsearch(listed, sender->absent.data, sender->absent.len / sizeof *root, sizeof *root,
+                pack_root_order);
+    if (root == NULL || !msy_packs_lack(packs, root) || msy_packs_have(packs, root)) {
+        return MESHSYNC_OK;
+    }
+    const int fd = msy_fs_open_user(AT_FDCWD, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    const bool is_same =
+        fd >= 0 && msy_cstore_hash_file(packs->alloc, fd, &reading, &added, NULL) == MESHSYNC_OK &&
+        msy_root_compare(&added.root, root) == 0;
+    const meshsync_status status =
+        is_same ? msy_packs_add_file(packs, fd, NULL, &added) : msy_packs_tick(packs);
+    msy_fs_close(fd);
+    return status;
+}
+
+/* Tries the working copies of a pushed path, and then what is left of the unsound packs. */
+static meshsync_status pack_send_absent(struct pack_sender *sender)
+{
+    struct msy_packs *packs = sender->packs;
+    struct msy_content_root *absent = (void *)sender->absent.data;
+    const size_t count = sender->absent.len / sizeof *absent;
+    meshsync_status status = MESHSYNC_OK;
+    if (count > 0 && packs->storage->state->is_sync) {
+        meshsync_error why = {.status = MESHSYNC_OK};
+        qsort(absent, count, sizeof *absent, pack_root_order);
+        status =
+            msy_workcopy_hooks.files(packs->storage->space, false, pack_send_working, sender, &why);
+        /* The hook passes over a path that fails, so a failed upload is in `packs->failed`. */
+        status = status == MESHSYNC_OK
+                     ? packs->failed
+                     : msy_fail_from(packs->error, status, &why, "%s", why.message);
+    }
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        status = msy_packs_want_gaps(packs, &absent[i], &sender->gaps);
+    }
+    return status == MESHSYNC_OK ? msy_packs_salvage(packs, &sender->gaps) : status;
+}
+
 static meshsync_status pack_send_missing(struct pack_sender *sender)
 {
     struct msy_packs *packs = sender->packs;
     meshsync_status status = msy_packs_refresh(packs);
     status = status == MESHSYNC_OK ? pack_survey(sender, true) : status;
+    const uint32_t packs_end = packs->packs.end;
     struct pack_unsent *unsent = (void *)sender->unsent.data;
     const size_t count = sender->unsent.len / sizeof *unsent;
-    if (status != MESHSYNC_OK || count == 0) {
-        return status;
+    if (count > 1) {
+        qsort(unsent, count, sizeof *unsent, pack_unsent_order);
     }
-    qsort(unsent, count, sizeof *unsent, pack_unsent_order);
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++, packs->call.progress.done_count++) {
         status = msy_packs_add_stored(packs, &unsent[i].root);
         if (status == MESHSYNC_E_NOT_FOUND) { /* It was evicted, or a folder's file was edited. */
             msy_error_clear(packs->error);
-            sender->has_gaps = true;
             sender->complete -= msy_get_be64(unsent[i].root.id + 8);
-            status = pack_count_lost(sender, &unsent[i].root);
+            status = pack_note_absent(sender, &unsent[i].root);
         }
     }
-    return status == MESHSYNC_OK ? msy_packs_flush(packs) : status;
+    const struct msy_content_root *absent = (const void *)sender->absent.data;
+    const size_t absent_count = sender->absent.len / sizeof *absent;
+    status = status == MESHSYNC_OK ? pack_send_absent(sender) : status;
+    if (status == MESHSYNC_OK && (count > 0 || packs->packs.end != packs_end)) {
+        status = msy_packs_flush(packs);
+    }
+    for (size_t i = 0; i < absent_count; i++) {
+        sender->lost += msy_packs_lack(packs, &absent[i]) ? 1 : 0;
+    }
+    return status;
 }
 
 bool msy_packs_is_pushed(const struct msy_packs *packs)
@@ -219,35 +237,34 @@ static bool pack_is_polling(const struct msy_storage *storage)
 static meshsync_status pack_recall(struct pack_sender *sender)
 {
     struct msy_packs *packs = sender->packs;
-    uint8_t row[PACK_MARKS_BYTES];
-    meshsync_status status = pack_marks_read(packs, row);
+    uint64_t marks[MSY_PACKS_MARKS];
+    meshsync_status status = msy_packs_marks_get(packs->storage, marks, packs->error);
     status = status == MESHSYNC_OK ? pack_survey(sender, false) : status;
-    const uint64_t sent = msy_get_be64(pack_mark(row, MSY_PACKS_SENT));
+    const uint64_t sent = marks[MSY_PACKS_SENT];
     bool holds = status == MESHSYNC_OK &&
                  (sent == sender->current || sent == sender->current + sender->complete);
+    /* A pack that was restored looks the same in a listing. */
+    holds = holds && !(packs->storage->state->is_sync && marks[MSY_PACKS_LOST] > 0);
     const bool has_contents = sender->current != packs->storage->erasures;
     if (holds && has_contents &&
-        (msy_get_be64(pack_mark(row, MSY_PACKS_COUNT)) <= PACK_PAGE_NAMES ||
-         !pack_is_polling(packs->storage))) {
-        status = msy_packs_match(packs, msy_get_be64(pack_mark(row, MSY_PACKS_STAMP)), &holds);
+        (marks[MSY_PACKS_COUNT] <= PACK_PAGE_NAMES || !pack_is_polling(packs->storage))) {
+        status = msy_packs_match(packs, marks[MSY_PACKS_STAMP], &holds);
     }
-    sender->lost = holds ? msy_get_be64(pack_mark(row, MSY_PACKS_LOST)) : 0;
+    sender->lost = holds ? marks[MSY_PACKS_LOST] : 0;
     return holds ? MESHSYNC_E_END : status;
 }
 
 static meshsync_status pack_remember(const struct pack_sender *sender)
 {
     struct msy_packs *packs = sender->packs;
-    uint8_t row[PACK_MARKS_BYTES];
+    uint64_t marks[MSY_PACKS_MARKS];
     uint64_t count = 0;
-    const meshsync_status status = pack_marks_read(packs, row);
-    msy_put_be64(pack_mark(row, MSY_PACKS_SENT),
-                 sender->current + (sender->has_gaps ? sender->complete : 0));
-    msy_put_be64(pack_mark(row, MSY_PACKS_STAMP), msy_packs_stamp(packs, &count));
-    msy_put_be64(pack_mark(row, MSY_PACKS_COUNT), count);
-    msy_put_be64(pack_mark(row, MSY_PACKS_LOST), sender->lost);
-    return status == MESHSYNC_OK ? msy_relay_submit(packs->storage->space, MSY_REPLICA_RELAY,
-                                                    msy_bytes(row, sizeof row), packs->error)
+    const meshsync_status status = msy_packs_marks_get(packs->storage, marks, packs->error);
+    marks[MSY_PACKS_SENT] = sender->current + (sender->has_gaps ? sender->complete : 0);
+    marks[MSY_PACKS_STAMP] = msy_packs_stamp(packs, &count);
+    marks[MSY_PACKS_COUNT] = count;
+    marks[MSY_PACKS_LOST] = sender->lost;
+    return status == MESHSYNC_OK ? msy_packs_marks_put(packs->storage, marks, packs->error)
                                  : status;
 }
 
@@ -259,7 +276,7 @@ static meshsync_status pack_send(struct msy_packs *packs, bool is_forced, bool c
     }
     sender->packs = packs;
     msy_buf_init(&sender->unsent, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
-    sender->rows.row = sender->parts = sender->unsent;
+    sender->rows.row = sender->absent = sender->gaps = sender->unsent;
     meshsync_status status = pack_sender_open(sender);
     status = status == MESHSYNC_OK && !is_forced ? pack_recall(sender) : status;
     status = status == MESHSYNC_OK ? pack_send_missing(sender) : status;
@@ -269,14 +286,12 @@ static meshsync_status pack_send(struct msy_packs *packs, bool is_forced, bool c
     if (status == MESHSYNC_OK && confirms && packs->sent == sender->current) {
         status = msy_storage_unless_full(pack_remember(sender));
     }
-    /* This is no failure: a peer may have sent a change before it has uploaded the file. */
-    if (sender->lost > 0 && !packs->must_confirm && !packs->storage->state->is_background) {
-        msy_log_write(&packs->storage->space->node->log, MSY_LOG_WARN, "packs",
-                      "files that are neither in the storage nor on this node: %llu; sync or push "
-                      "on a device that has them",
-                      (unsigned long long)sender->lost);
+    packs->storage->state->lacks_files = sender->lost > 0;
+    if (status == MESHSYNC_OK && confirms && sender->lost == 0) {
+        msy_packs_health_set(packs, MSY_PACKS_WHOLE);
     }
-    msy_buf_fini(&sender->parts);
+    msy_buf_fini(&sender->absent);
+    msy_buf_fini(&sender->gaps);
     msy_files_release(sender->own);
     msy_buf_fini(&sender->unsent);
     msy_buf_fini(&sender->rows.row);

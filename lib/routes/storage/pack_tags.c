@@ -2,6 +2,7 @@
 /* The tagger's half of the protocol with a prune: after its envelope, it looks for the markers and
  * the snapshot of a prune that has not seen that envelope. */
 #include "storage/pack_tags.h"
+#include "storage/pack_damage.h"
 
 #include <stdio.h>
 
@@ -218,6 +219,20 @@ static void promise_complain(const struct promise_check *check, const char *name
     }
 }
 
+static meshsync_status promise_salvage(struct msy_packs *packs, const struct promise_file *files,
+                                       size_t count)
+{
+    struct msy_buf gaps;
+    meshsync_status status = MESHSYNC_OK;
+    msy_buf_init(&gaps, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        status = msy_packs_want_gaps(packs, &files[i].root, &gaps);
+    }
+    status = status == MESHSYNC_OK ? msy_packs_salvage(packs, &gaps) : status;
+    msy_buf_fini(&gaps);
+    return status;
+}
+
 static meshsync_status promise_supply(struct promise_check *check, const char *name)
 {
     struct msy_packs *packs = check->packs;
@@ -239,6 +254,7 @@ static meshsync_status promise_supply(struct promise_check *check, const char *n
     if (status == MESHSYNC_OK && lacks && check->sources->restock != NULL) {
         status = check->sources->restock(check->sources->user, name);
     }
+    status = status == MESHSYNC_OK && lacks ? promise_salvage(packs, files, count) : status;
     size_t lost = 0, first = 0;
     for (size_t i = count; i-- > 0;) {
         if (!msy_packs_have(packs, &files[i].root)) {

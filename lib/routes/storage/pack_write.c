@@ -8,6 +8,7 @@
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "fs/fs.h"
+#include "storage/pack_damage.h"
 #include "storage/pack_index.h"
 #include "storage/pack_read.h"
 #include "storage/storage_time.h"
@@ -328,8 +329,15 @@ meshsync_status msy_packs_add_stored(struct msy_packs *packs, const struct msy_c
         return status;
     }
     msy_error_clear(packs->error);
-    if (msy_packs_next_extent(packs, root, 0) == 0) {
+    /* Callers salvage suspect contents together, because each failed read lists the packs. */
+    if (msy_packs_next_extent(packs, root, 0) == 0 || msy_packs_is_suspect(packs, root)) {
         return msy_fail(packs->error, status, "neither this device nor the storage has the file");
     }
     return msy_packs_copy(packs, &want, 1);
+}
+
+meshsync_status msy_packs_salvage(struct msy_packs *packs, struct msy_buf *wants)
+{
+    return msy_packs_unless_lost(packs, msy_packs_copy(packs, (void *)wants->data,
+                                                       wants->len / sizeof(struct msy_pack_want)));
 }

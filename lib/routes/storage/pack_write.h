@@ -17,5 +17,7 @@ uint64_t msy_packs_uploaded_bytes(const struct msy_packs *packs);
 
 /* Reads these ranges, and uploads what no unretired pack has of them. */
 meshsync_status msy_packs_copy(struct msy_packs *packs, struct msy_pack_want *wants, size_t count);
+/* Copies the gaps of msy_packs_want_gaps() that can still be read. The others are no failure. */
+meshsync_status msy_packs_salvage(struct msy_packs *packs, struct msy_buf *wants);
 
 #endif

@@ -43,6 +43,7 @@ struct msy_storage_state {
     bool is_sync;            /* The visit is the whole call, and no part of a push or pull. */
     bool is_workcopy;        /* A push, pull or prune, which confirms the tags by itself. */
     bool is_current;         /* The session is for the space's own URL, and ends if that changes. */
+    bool lacks_files;        /* The last upload left files that neither side has. */
     bool defers_outcome;     /* A visit stores only its final result. */
     meshsync_error unusable; /* Why the last read could not use an envelope, or else OK. */
 

@@ -120,7 +120,8 @@ meshsync_status s3_complete(struct s3_client *client);
 meshsync_status s3_abort(struct s3_client *client);
 
 /* Appends an entry to the page of the reply. */
-meshsync_status s3_reply_entry(struct s3_client *client, const char *key, int64_t size);
+meshsync_status s3_reply_entry(struct s3_client *client, const char *key, int64_t size,
+                               bool is_archived);
 /* Makes a field of the response the token of the reply. */
 meshsync_status s3_reply_token(struct s3_client *client, enum s3_field field);
 

@@ -4,7 +4,8 @@
 
 #include "drivers/s3/client.h"
 
-meshsync_status s3_reply_entry(struct s3_client *client, const char *key, int64_t size)
+meshsync_status s3_reply_entry(struct s3_client *client, const char *key, int64_t size,
+                               bool is_archived)
 {
     if (size < 0 || sizeof size + strlen(key) >= client->request.len - client->reply.len) {
         return s3_unusable(client, "sent a malformed listing");
@@ -14,7 +15,8 @@ meshsync_status s3_reply_entry(struct s3_client *client, const char *key, int64_
         return MESHSYNC_OK;
     }
     char *out = client->memory + client->reply.len;
-    memcpy(out, &size, sizeof size);
+    const uint64_t marked = (uint64_t)size | (is_archived ? BUCKET_ENTRY_ARCHIVED : 0);
+    memcpy(out, &marked, sizeof marked);
     memcpy(out + sizeof size, key, strlen(key) + 1);
     client->reply.len += sizeof size + strlen(key) + 1;
     return MESHSYNC_OK;
@@ -42,7 +44,7 @@ meshsync_status s3_list(struct s3_client *client)
     for (size_t at = 0; status == MESHSYNC_OK && at < response->entries.len;) {
         struct s3_entry entry;
         status = s3_response_entry(response, &at, &entry)
-                     ? s3_reply_entry(client, entry.key, entry.size)
+                     ? s3_reply_entry(client, entry.key, entry.size, entry.is_archived)
                      : s3_unusable(client, "sent a malformed listing");
     }
     if (status != MESHSYNC_OK) {

@@ -30,8 +30,9 @@ static const char *const field_names[S3_FIELDS] = {[S3_ETAG] = "etag",
                                                    [S3_EXPIRATION] = "Expiration",
                                                    [S3_ENCODING] = "EncodingType"};
 
-enum { ENTRY_FIELDS = 4, DOCUMENT_DEPTH_MAX = 16 }; /* S3's documents have four levels. */
-static const char *const entry_names[ENTRY_FIELDS] = {"Key", "VersionId", "Size", "IsLatest"};
+enum { ENTRY_FIELDS = 5, DOCUMENT_DEPTH_MAX = 16 }; /* S3's documents have four levels. */
+static const char *const entry_names[ENTRY_FIELDS] = {"Key", "VersionId", "Size", "StorageClass",
+                                                      "IsLatest"};
 
 struct document {
     struct s3_response *response;
@@ -196,10 +197,12 @@ bool s3_response_entry(struct s3_response *response, size_t *at, struct s3_entry
     const char *key = response->entries.data + *at;
     entry->version = key + strlen(key) + 1;
     const char *size = entry->version + strlen(entry->version) + 1;
-    const char *latest = size + strlen(size) + 1;
+    const char *kind = size + strlen(size) + 1;
+    const char *latest = kind + strlen(kind) + 1;
     uint64_t number = 0;
     *at = (size_t)(latest - response->entries.data) + strlen(latest) + 1;
     entry->size = response_number(&size, '\0', &number) ? (int64_t)number : -1;
+    entry->is_archived = strcmp(kind, "GLACIER") == 0 || strcmp(kind, "DEEP_ARCHIVE") == 0;
     entry->is_current = strcmp(latest, "false") != 0;
     return s3_response_key(response, key, entry->key);
 }

@@ -44,7 +44,7 @@ struct s3_response {
     struct text fields[S3_FIELDS];
     struct text body;    /* Unless it went to a buffer. */
     size_t received;     /* The bytes that went to the buffer. */
-    struct text entries; /* Of a listing: four terminated strings each. */
+    struct text entries; /* Of a listing: five terminated strings each. */
 };
 
 /* An object, a version or a delete marker. */
@@ -52,6 +52,7 @@ struct s3_entry {
     char key[BUCKET_KEY_BYTES];
     const char *version; /* Empty in a listing of objects. */
     int64_t size;        /* -1 if it has none. */
+    bool is_archived;    /* Its storage class needs a restore before a read. */
     bool is_current;     /* Neither a delete marker, nor stated to be an old version. */
 };
 

@@ -214,7 +214,7 @@ static meshsync_status versions_report(struct s3_client *client, const char *key
             return MESHSYNC_OK;
         }
     }
-    return status == MESHSYNC_OK ? s3_reply_entry(client, key, 0) : status;
+    return status == MESHSYNC_OK ? s3_reply_entry(client, key, 0, false) : status;
 }
 
 meshsync_status s3_list_deleted(struct s3_client *client)

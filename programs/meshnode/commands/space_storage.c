@@ -133,6 +133,11 @@ int cmd_storage_status(struct cli_context *ctx, int argc, char **argv)
 
 /* ---- Visits ---- */
 
+bool space_storage_has_sent(meshsync_status status, const meshsync_error *error)
+{
+    return status == MESHSYNC_OK || meshsync_error_reason(error) == MESHSYNC_REASON_SYNC_INCOMPLETE;
+}
+
 int space_storage_publish(struct cli_context *ctx, meshsync_space *space)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -140,15 +145,15 @@ int space_storage_publish(struct cli_context *ctx, meshsync_space *space)
                                        ? meshsync_storage_sync(space, NULL, &error)
                                        : MESHSYNC_OK;
     meshsync_storage_info info = {.size = sizeof info};
-    if (status != MESHSYNC_OK && meshsync_storage_get(space, &info, NULL) == MESHSYNC_OK &&
-        info.unsent_changes == 0) {
-        return cli_error(ctx, status, &error);
+    if (space_storage_has_sent(status, &error)) {
+        return CLI_EXIT_DONE;
     }
-    return status == MESHSYNC_OK ? CLI_EXIT_DONE
-                                 : cli_fail(ctx, status,
-                                            "the change is recorded here, but others get it only "
-                                            "after your next push or pull: %s",
-                                            error.message);
+    return meshsync_storage_get(space, &info, NULL) == MESHSYNC_OK && info.unsent_changes == 0
+               ? cli_error(ctx, status, &error)
+               : cli_fail(ctx, status,
+                          "the change is recorded here, but others get it only after your next "
+                          "push or pull: %s",
+                          error.message);
 }
 
 /* Leaves a lack of wanted files in *lack, since everything else was exchanged. */

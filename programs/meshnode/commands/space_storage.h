@@ -36,5 +36,7 @@ void space_storage_warn_of_revoked(struct cli_context *ctx, meshsync_space *spac
 void space_storage_warn_of_failure(struct cli_context *ctx, meshsync_space *space);
 /* Like cli_error(), but names --force as the way past a refusal to lose the only copy. */
 int only_copy_error(struct cli_context *ctx, meshsync_status status, const meshsync_error *error);
+/* True if meshsync_storage_sync() has uploaded all, even if some files are on neither side. */
+bool space_storage_has_sent(meshsync_status status, const meshsync_error *error);
 
 #endif

@@ -4,7 +4,6 @@
 
 #include "commands.h"
 #include "commands/space_storage.h"
-#include "files/archive_report.h"
 #include "lookup.h"
 #include "ml/rollout.h"
 #include "print.h"
@@ -88,9 +87,6 @@ static int tag_check(struct cli_context *ctx, meshsync_space *space, const char 
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
-    archive_warn(ctx, report.files_missing,
-                 "not checked, which this node does not store; check the tag on a node that keeps "
-                 "all files");
     if (!ctx->json) {
         char number[32];
         io_printf(&ctx->io, "%s matches its creator's data: %s %s, digest ", name,

@@ -15,7 +15,9 @@ void check_storage(struct probe *probe)
     }
     if (info.status != MESHSYNC_OK) {
         report_add(report, &probe->origin, FINDING_STORAGE_FAILED, NULL,
-                   "this node's last visit to the space's storage failed");
+                   info.status == MESHSYNC_E_STORE_CORRUPT
+                       ? "the space's storage is damaged"
+                       : "this node's last visit to the space's storage failed");
         report_evidence(report, "%s", info.problem);
     } else if (info.unsent_changes > 0 && !probe->subject->running) {
         report_note(report,

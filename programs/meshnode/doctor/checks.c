@@ -332,6 +332,10 @@ static void check_files(struct probe *probe)
                    "%" PRIu64 " file%s (%s) cannot be fetched", contents->missing_count,
                    plural_s(contents->missing_count), show_bytes(contents->missing_bytes, text));
         report_evidence(probe->report, "%s", contents->reason);
+        if (probe->stats.damage > 0) {
+            report_evidence(probe->report, "this node has found damaged data on its disk; "
+                                           "'meshnode content verify' checks the rest");
+        }
     }
     for (uint32_t i = 0;
          probe_ok(probe, meshsync_folder_at(probe->space, i, &folder, &probe->error)); i++) {

@@ -11,6 +11,7 @@
 
 #include "commands.h"
 #include "commands/pasted_ticket.h"
+#include "commands/space_storage.h"
 #include "commit.h"
 #include "home_paths.h"
 #include "print.h"
@@ -71,7 +72,9 @@ int pushed_tell_storage(struct sharing *sharing)
         sharing->has_storage ? meshsync_storage_sync(sharing->ctx->space, &options, &sharing->error)
                              : MESHSYNC_OK;
     progress_clear(&sharing->progress);
-    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(sharing->ctx, status, &sharing->error);
+    return space_storage_has_sent(status, &sharing->error)
+               ? CLI_EXIT_DONE
+               : cli_error(sharing->ctx, status, &sharing->error);
 }
 
 static int pushed_revoke_key(struct sharing *sharing)

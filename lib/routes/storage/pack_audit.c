@@ -1,0 +1,402 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Collects the doubtful contents, reads them if asked to, and only then searches each version for
+ * the names of those that are lost. An intact storage thus costs one pass over the references. */
+#include "storage/pack_audit.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/path_encoding.h"
+#include "files/all_references.h"
+#include "files/references.h"
+#include "files/spaces.h"
+#include "storage/log_verify.h"
+#include "storage/pack_damage.h"
+#include "storage/pack_index.h"
+#include "storage/pack_marks.h"
+#include "storage/pack_read.h"
+#include "storage/state.h"
+
+enum {
+    AUDIT_LINES_MAX = 100, /* Of the log. The error counts all files. */
+    AUDIT_FILE_BYTES = 80,
+    AUDIT_VERSIONS_BYTES = 120
+};
+
+/* A content that is lost, under the first name that it was found by. */
+struct audit_file {
+    char name[AUDIT_FILE_BYTES], versions[AUDIT_VERSIONS_BYTES];
+    uint32_t last_version, more_versions;
+};
+
+struct audit {
+    struct msy_packs *packs;
+    const char *tag;             /* NULL for the current state and all tags. */
+    struct msy_files_space *own; /* Set while this node has changes that await their upload. */
+    struct msy_buf wants;        /* A want's `tag` is 1 + its position among the lost files. */
+    uint64_t lost;
+    const char *version; /* The one that is being searched, and its number. */
+    uint32_t version_number;
+    struct audit_file files[AUDIT_LINES_MAX];
+    struct msy_reference_scan scan;
+    meshsync_status (*visit)(struct audit *audit, const struct msy_cstore_place *place,
+                             const struct msy_content_root *root);
+};
+
+/* ---- Scanning versions ---- */
+
+static meshsync_status audit_visit_entry(void *user, struct msy_view *view,
+                                         const struct msy_cstore_place *place,
+                                         const meshsync_entry *entry)
+{
+    struct audit *audit = user;
+    struct msy_reference reference;
+    uint32_t index = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_references_next(view, entry, &index, &reference)) == MESHSYNC_OK) {
+        status = audit->visit(audit, place, &reference.root);
+    }
+    return msy_files_ended(status);
+}
+
+static meshsync_status audit_scan(struct audit *audit, const char *tag)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_status status = msy_references_open(audit->packs->storage->space, tag, &snapshot);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    memset(&audit->scan, 0, sizeof audit->scan);
+    audit->version = tag != NULL ? tag : "the current state";
+    audit->version_number += 1;
+    while (status == MESHSYNC_OK && (status = msy_packs_tick(audit->packs)) == MESHSYNC_OK) {
+        msy_store_release(snapshot->txn, 0);
+        status = msy_references_scan(&audit->scan, &snapshot->view, audit_visit_entry, audit);
+    }
+    msy_snapshot_free(snapshot);
+    return msy_files_ended(status);
+}
+
+/* ---- The doubtful contents ---- */
+
+static meshsync_status audit_doubt(void *user, const struct msy_content_root *root)
+{
+    struct audit *audit = user;
+    struct msy_packs *packs = audit->packs;
+    struct msy_cstore_info info;
+    struct msy_pack_want want = {.root = *root, .range = {0, root->size}, .resumed_fd = -1};
+    const bool awaits_upload = audit->own != NULL && msy_packs_next_extent(packs, root, 0) == 0 &&
+                               msy_cstore_info(audit->own->store, root, &info) == MESHSYNC_OK &&
+                               info.is_complete;
+    return awaits_upload || (audit->tag == NULL && !msy_packs_lack(packs, root))
+               ? MESHSYNC_OK
+               : msy_buf_append(&audit->wants, &want, sizeof want);
+}
+
+static meshsync_status audit_doubt_tagged(struct audit *audit, const struct msy_cstore_place *place,
+                                          const struct msy_content_root *root)
+{
+    (void)place;
+    return audit_doubt(audit, root);
+}
+
+static int audit_want_order(const void *a, const void *b)
+{
+    return msy_root_compare(&((const struct msy_pack_want *)a)->root,
+                            &((const struct msy_pack_want *)b)->root);
+}
+
+/* Sorts the wants, and removes those that repeat or have been read. */
+static void audit_sift(struct audit *audit)
+{
+    struct msy_pack_want *wants = (void *)audit->wants.data;
+    const size_t count = audit->wants.len / sizeof *wants;
+    size_t kept = 0;
+    if (count > 1) {
+        qsort(wants, count, sizeof *wants, audit_want_order);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (wants[i].done_bytes < wants[i].root.size &&
+            (kept == 0 || audit_want_order(&wants[kept - 1], &wants[i]) != 0)) {
+            wants[kept++] = wants[i];
+        }
+    }
+    audit->wants.len = kept * sizeof *wants;
+}
+
+static meshsync_status audit_collect(struct audit *audit)
+{
+    struct msy_packs *packs = audit->packs;
+    meshsync_space *space = packs->storage->space;
+    struct msy_storage_state *state = packs->storage->state;
+    uint64_t unsent = 0;
+    meshsync_status status = msy_relay_view_open(&state->view, packs->error);
+    status = status == MESHSYNC_OK
+                 ? msy_relay_view_unsent(&state->view, &state->ledger.held.news, &unsent)
+                 : status;
+    msy_relay_view_close(&state->view);
+    if (status == MESHSYNC_OK && unsent > 0 && msy_files_space_exists(space)) {
+        status = msy_files_acquire(space, false, &audit->own, packs->error);
+    }
+    audit->visit = audit_doubt_tagged;
+    if (status == MESHSYNC_OK) {
+        status = audit->tag != NULL
+                     ? audit_scan(audit, audit->tag)
+                     : msy_references_visit_all(space, audit_doubt, audit, packs->error);
+    }
+    msy_files_release(audit->own);
+    audit_sift(audit);
+    return status;
+}
+
+static meshsync_status audit_take(void *packs, struct msy_pack_want *want,
+                                  const struct msy_pack_chunks *chunks)
+{
+    (void)want;
+    ((struct msy_packs *)packs)->reported_bytes += chunks->range.end - chunks->range.first;
+    return msy_packs_tick(packs);
+}
+
+static meshsync_status audit_read(struct audit *audit)
+{
+    const struct msy_pack_read read = {
+        (void *)audit->wants.data, audit->wants.len / sizeof *read.wants, audit_take, audit->packs};
+    const meshsync_status status = msy_packs_read(audit->packs, &read);
+    audit_sift(audit);
+    return msy_packs_unless_lost(audit->packs, status);
+}
+
+/* ---- Naming ---- */
+
+static void audit_show(const struct msy_cstore_place *place, char out[AUDIT_FILE_BYTES])
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    char text[2 * AUDIT_FILE_BYTES];
+    meshsync_bytes path = place->path;
+    meshsync_bytes key = msy_key_name("");
+    if (path.len <= sizeof scratch) {
+        (void)msy_path_next(&path, scratch, &key);
+    }
+    (void)snprintf(text, sizeof text, "%.*s/%.*s", (int)place->collection.len,
+                   (const char *)place->collection.data, (int)key.len, (const char *)key.data);
+    msy_text_escape(text, out, AUDIT_FILE_BYTES);
+}
+
+static meshsync_status audit_name(struct audit *audit, const struct msy_cstore_place *place,
+                                  const struct msy_content_root *root)
+{
+    const struct msy_pack_want key = {.root = *root};
+    struct msy_pack_want *want = bsearch(&key, audit->wants.data, audit->wants.len / sizeof key,
+                                         sizeof key, audit_want_order);
+    if (want != NULL && want->tag == 0) {
+        want->tag = ++audit->lost;
+    }
+    if (want == NULL || want->tag > AUDIT_LINES_MAX) {
+        return MESHSYNC_OK;
+    }
+    struct audit_file *file = &audit->files[want->tag - 1];
+    const size_t len = strlen(file->versions);
+    if (file->last_version == 0) {
+        audit_show(place, file->name);
+    }
+    if (file->last_version == audit->version_number) {
+        return MESHSYNC_OK;
+    }
+    file->last_version = audit->version_number;
+    if (len > 0 && len + strlen(", ") + strlen(audit->version) >= sizeof file->versions) {
+        file->more_versions += 1;
+    } else {
+        (void)snprintf(file->versions + len, sizeof file->versions - len, "%s%s",
+                       len > 0 ? ", " : "", audit->version);
+    }
+    return MESHSYNC_OK;
+}
+
+/* The contents of excluded changes get no name, and do not count: no job can ask for them. */
+static meshsync_status audit_name_all(struct audit *audit)
+{
+    meshsync_space *space = audit->packs->storage->space;
+    meshsync_tag *tag = msy_new(audit->packs->alloc, sizeof *tag);
+    if (tag == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    tag->size = sizeof *tag;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_tag_next(space->handle, tag->name, tag, NULL)) == MESHSYNC_OK) {
+        status = tag->of[0] == '\0' ? audit_scan(audit, tag->name) : status;
+        status = msy_references_unreadable(status) ? MESHSYNC_OK : status;
+    }
+    msy_free(audit->packs->alloc, tag, sizeof *tag);
+    return status == MESHSYNC_E_END ? audit_scan(audit, NULL) : status;
+}
+
+static meshsync_status audit_fail(const struct audit *audit, bool lists)
+{
+    const struct msy_packs *packs = audit->packs;
+    for (size_t i = 0; lists && i < msy_files_min(audit->lost, AUDIT_LINES_MAX); i++) {
+        const struct audit_file *file = &audit->files[i];
+        char more[32] = "";
+        if (file->more_versions > 0) {
+            (void)snprintf(more, sizeof more, " and %" PRIu32 " more", file->more_versions);
+        }
+        msy_log_write(&packs->storage->space->node->log, MSY_LOG_WARN, "packs",
+                      "the storage has no readable copy of %s, in %s%s", file->name, file->versions,
+                      more);
+    }
+    return msy_fail(packs->error, MESHSYNC_E_STORE_CORRUPT,
+                    "the storage has no readable copy of %" PRIu64 " file%s, such as %.60s in "
+                    "%.44s; sync or push on a device that has %s, or restore the storage's objects",
+                    audit->lost, audit->lost == 1 ? "" : "s", audit->files->name,
+                    audit->files->versions, audit->lost == 1 ? "it" : "them");
+}
+
+static meshsync_status audit_run(struct msy_packs *packs, const char *tag, bool reads)
+{
+    struct audit *audit = msy_new(packs->alloc, sizeof *audit);
+    if (audit == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    audit->packs = packs;
+    audit->tag = tag;
+    msy_buf_init(&audit->wants, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
+    meshsync_status status = audit_collect(audit);
+    status = status == MESHSYNC_OK && reads ? audit_read(audit) : status;
+    audit->visit = audit_name;
+    if (status == MESHSYNC_OK && audit->wants.len > 0) {
+        status = tag != NULL ? audit_scan(audit, tag) : audit_name_all(audit);
+    }
+    if (status == MESHSYNC_OK && (audit->lost > 0 || tag == NULL)) {
+        msy_packs_health_set(packs, audit->lost > 0 ? MSY_PACKS_LACKING : MSY_PACKS_WHOLE);
+    }
+    if (status == MESHSYNC_OK && audit->lost > 0) { /* A push does not list other versions. */
+        status = audit_fail(audit, reads || packs->storage->state->is_sync);
+    }
+    msy_buf_fini(&audit->wants);
+    msy_free(packs->alloc, audit, sizeof *audit);
+    return status;
+}
+
+meshsync_status msy_packs_audit(struct msy_packs *packs)
+{
+    const meshsync_status status = msy_packs_check_reported(packs);
+    return status == MESHSYNC_OK ? audit_run(packs, NULL, false) : status;
+}
+
+meshsync_status msy_packs_audit_sync(struct msy_storage *storage, meshsync_error *error)
+{
+    struct msy_packs *packs = NULL;
+    meshsync_error why = {.status = MESHSYNC_OK};
+    if (!storage->state->lacks_files && msy_packs_mark_peek(storage, MSY_PACKS_HEALTH) == 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_packs_new(storage, &packs, &why);
+    status = status == MESHSYNC_OK ? msy_packs_refresh(packs) : status;
+    status = status == MESHSYNC_OK ? msy_packs_audit(packs) : status;
+    msy_packs_free(packs);
+    /* All else was exchanged, and a peer may only have sent a change before its file. */
+    return status == MESHSYNC_E_STORE_CORRUPT
+               ? msy_fail_because(error, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_SYNC_INCOMPLETE, "%s",
+                                  why.message)
+           : status != MESHSYNC_OK && why.status == status
+               ? msy_fail_from(error, status, &why, "%s", why.message)
+               : status;
+}
+
+/* ---- Reading every pack ---- */
+
+static meshsync_status audit_get_pack(struct msy_pack_job *job)
+{
+    struct msy_cstore_catalog catalog;
+    const uint64_t bytes = job->object.bytes;
+    meshsync_status status =
+        msy_pack_get(&job->object, (struct msy_cstore_range){0, bytes}, &job->data, &job->error);
+    if (status != MESHSYNC_OK || bytes < (uint64_t)job->data_bytes + MSY_COLD_TRAILER_BYTES) {
+        return status != MESHSYNC_OK ? status : MESHSYNC_E_STORE_CORRUPT;
+    }
+    status =
+        msy_cold_catalog_decode(msy_bytes(job->data.data + job->data_bytes,
+                                          (size_t)bytes - job->data_bytes - MSY_COLD_TRAILER_BYTES),
+                                job->data_bytes, &job->entries, &catalog);
+    return status == MESHSYNC_OK ? msy_pack_verify(job->data.alloc, catalog.entries, catalog.count,
+                                                   msy_bytes(job->data.data, job->data_bytes), 0)
+                                 : status;
+}
+
+static meshsync_status audit_end_pack(struct msy_pack_job *job)
+{
+    struct msy_packs *packs = job->user;
+    struct msy_pack *pack = &packs->packs.items[job->number];
+    packs->reported_bytes += pack->data_bytes;
+    if (job->status == MESHSYNC_OK) {
+        msy_packs_withdraw(packs, job->number);
+    } else if (job->status == MESHSYNC_E_NOT_FOUND) {
+        pack->is_listed = false; /* If a prune has moved its contents, reading them finds out. */
+    } else if (msy_packs_is_damage(packs, job->status)) {
+        msy_packs_report(packs, job->number);
+        msy_log_write(&packs->storage->space->node->log, MSY_LOG_WARN, "packs",
+                      "the storage's object %s is %s", job->object.name,
+                      job->status == MESHSYNC_E_STATE ? "archived" : "damaged");
+    } else {
+        return msy_packs_explain(packs, job, packs->error);
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status audit_packs(struct msy_packs *packs, meshsync_content_report *report)
+{
+    struct msy_pack_job *job = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    bool is_unreported = false;
+    if (packs->unreadable.status != MESHSYNC_OK) { /* Its files count as missing. */
+        msy_log_write(&packs->storage->space->node->log, MSY_LOG_WARN, "packs", "%s",
+                      packs->unreadable.message);
+    }
+    for (uint32_t i = 1; i < packs->packs.end && status == MESHSYNC_OK; i++) {
+        const struct msy_pack *pack = &packs->packs.items[i];
+        if (pack->is_listed && pack->is_known &&
+            (status = msy_pack_jobs_next(&packs->requests, &job)) == MESHSYNC_OK) {
+            for (uint32_t k = 0; k < pack->count; k++) {
+                const struct msy_pack_extent *extent = &packs->extents[pack->first + k];
+                report->count += extent->range.first == 0 ? 1 : 0;
+                report->bytes += extent->range.end - extent->range.first;
+            }
+            msy_packs_aim(packs, &packs->packs, i, job);
+            job->run = audit_get_pack;
+            job->end = audit_end_pack;
+            status = msy_pack_jobs_start(job, packs->error);
+        }
+    }
+    status = msy_pack_jobs_finish(&packs->requests, status);
+    for (uint32_t i = 1; i < packs->packs.end; i++) {
+        const struct msy_pack *pack = &packs->packs.items[i];
+        is_unreported |= pack->has_failed && !pack->is_reported && !pack->is_archived;
+    }
+    if (status == MESHSYNC_OK && !is_unreported &&
+        msy_packs_health_get(packs) == MSY_PACKS_UNREPORTED) {
+        msy_packs_health_reset(packs, MSY_PACKS_LACKING); /* Until the files are judged. */
+    }
+    return status;
+}
+
+meshsync_status msy_packs_verify(struct msy_packs *packs, const char *tag,
+                                 meshsync_content_report *report)
+{
+    meshsync_error log = {.status = MESHSYNC_OK};
+    if (tag == NULL && (log.status = msy_storage_log_verify(packs->storage, &log)) != MESHSYNC_OK &&
+        log.status != MESHSYNC_E_STORE_CORRUPT) {
+        return msy_fail_from(packs->error, log.status, &log, "%s", log.message);
+    }
+    meshsync_status status = msy_packs_refresh(packs);
+    status = status == MESHSYNC_OK && tag == NULL ? audit_packs(packs, report) : status;
+    status = status == MESHSYNC_OK ? audit_run(packs, tag, true) : status;
+    if (log.status != MESHSYNC_OK && status != MESHSYNC_OK) {
+        msy_log_write(&packs->storage->space->node->log, MSY_LOG_WARN, "storage", "%s",
+                      log.message);
+    }
+    return status != MESHSYNC_OK || log.status == MESHSYNC_OK
+               ? status
+               : msy_fail_from(packs->error, log.status, &log, "%s", log.message);
+}
