@@ -7,7 +7,8 @@
  * needs the room, and reads the objects for applications and peers. The application supplies the
  * object storage as four functions. See docs/guides/cold-tier.md.
  *
- * The objects can be read only with this device's key, so keep a backup of the node.
+ * The objects can be read only with this device's key. The tier therefore counts as a copy for
+ * peers only once meshsync_node_backup() has saved the current key.
  */
 #ifndef MESHSYNC_COLD_H
 #define MESHSYNC_COLD_H

@@ -465,6 +465,9 @@ typedef struct meshsync_content_report {
  * Without damage, fails with MESHSYNC_E_STORE_CORRUPT if a wanted content is absent, and the space
  * has no other member, storage or cold tier that could supply it.
  *
+ * If the space has a storage, also read all its objects, and add its copies to @p report. Then fail
+ * with MESHSYNC_E_STORE_CORRUPT unless a new node could read every live and tagged file.
+ *
  * @threads Any. Reads all contents.
  * @since 0.3
  */

@@ -106,7 +106,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_locate(meshsync
  * @retval MESHSYNC_E_REFUSED        This device lacks a key or a right.
  * @retval MESHSYNC_E_STORE_CORRUPT  An object is damaged or missing, so this node may be behind.
  * @retval MESHSYNC_E_TIMEOUT        With MESHSYNC_REASON_SYNC_INCOMPLETE, the uploads are done, but
- *                                   this node still lacks a file that its rules want.
+ *                                   this node still lacks a file that its rules want, or the
+ *                                   storage lacks a live or tagged file.
  * @threads Any except the network thread. Blocks on the storage.
  * @since 0.5
  */
@@ -168,7 +169,9 @@ typedef struct meshsync_storage_info {
     uint32_t open_tickets;   /**< Number of tickets that get new keys. */
     uint32_t unconfirmed;    /**< Number of guests that await meshsync_storage_confirm(). */
     int32_t erasure_pending; /**< 1 if the storage may hold erased data. */
-    int32_t status;          /**< The meshsync_status of the last visit. */
+    int32_t status;          /**< The meshsync_status of the last visit. Else MESHSYNC_E_BUSY while
+                                  a tag's data is missing, or MESHSYNC_E_STORE_CORRUPT if the
+                                  storage is known to lack files. */
     uint8_t erasure_awaits[MESHSYNC_NODE_ID_BYTES]; /**< A device that must sync, or zeros. */
     char url[MESHSYNC_STORAGE_URL_BYTES_MAX];       /**< The URL in tickets. */
     char local_url[MESHSYNC_STORAGE_URL_BYTES_MAX]; /**< The URL that this node uses. */
@@ -187,8 +190,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_get(meshsync_sp
                                                                      meshsync_error *error);
 
 /**
- * Get a guest that was first seen after its ticket had closed. It may have backdated its join, so
- * it gets no new keys until it is confirmed or is granted a role.
+ * Get a guest that reached the storage after its ticket had expired, or was first seen after the
+ * ticket had closed otherwise. It may have backdated its join, so it gets no new keys until it is
+ * confirmed or is granted a role.
  *
  * @param[out] device  Receives MESHSYNC_NODE_ID_BYTES bytes.
  *

@@ -226,8 +226,8 @@ typedef struct meshsync_tag_report {
     uint8_t digest[MESHSYNC_DIGEST_BYTES];   /**< Digest of the data that this node reads at the
                                                   tag. */
     uint8_t expected[MESHSYNC_DIGEST_BYTES]; /**< Digest that the tag's creator recorded. */
-    uint64_t files_missing; /**< Files that were not verified, because this node's rules leave
-                                 them to its peers. @since 0.3 */
+    uint64_t files_missing; /**< Always 0, because a file that cannot be checked fails the call.
+                                 @since 0.3 */
 } meshsync_tag_report;
 
 /**
@@ -241,7 +241,8 @@ typedef struct meshsync_tag_report {
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_CONFLICT   The digests differ, or two concurrent tags have this name.
  * @retval MESHSYNC_E_NOT_FOUND  This node lacks the tag, some of the tagged changes, or an intact
- *     copy of a tagged file that its rules want.
+ *     copy of a tagged file. With a storage, it needs only the files that its rules want.
+ * @retval MESHSYNC_E_STORE_CORRUPT  The storage has no readable copy of a tagged file.
  * @threads Any. Reads all data of the space, which takes about a second per million values.
  * @since 0.2
  */

@@ -2569,7 +2569,7 @@ pub struct meshsync_storage_info {
     pub unconfirmed: u32,
     /// 1 if the storage may hold erased data.
     pub erasure_pending: i32,
-    /// The meshsync_status of the last visit.
+    /// The meshsync_status of the last visit. Else MESHSYNC_E_BUSY while a tag's data is missing, or MESHSYNC_E_STORE_CORRUPT if the storage is known to lack files.
     pub status: i32,
     /// A device that must sync, or zeros.
     pub erasure_awaits: [u8; 32],
@@ -2880,7 +2880,7 @@ pub struct meshsync_tag_report {
     pub digest: [u8; 32],
     /// Digest that the tag's creator recorded.
     pub expected: [u8; 32],
-    /// Files that were not verified, because this node's rules leave them to its peers.
+    /// Always 0, because a file that cannot be checked fails the call.
     pub files_missing: u64,
 }
 default!(meshsync_tag_report, size);
@@ -4661,7 +4661,7 @@ unsafe extern "C" {
     pub fn meshsync_storage_recover(node: *mut meshsync_node, name: *const c_char, url: *const c_char, key: *const c_char, label: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Describe the storage of a space, without contacting it.
     pub fn meshsync_storage_get(space: *mut meshsync_space, info: *mut meshsync_storage_info, error: *mut meshsync_error) -> meshsync_status;
-    /// Get a guest that was first seen after its ticket had closed. It may have backdated its join, so it gets no new keys until it is confirmed or is granted a role.
+    /// Get a guest that reached the storage after its ticket had expired, or was first seen after the ticket had closed otherwise. It may have backdated its join, so it gets no new keys until it is confirmed or is granted a role.
     pub fn meshsync_storage_unconfirmed_at(space: *mut meshsync_space, index: u32, device: *mut u8, error: *mut meshsync_error) -> meshsync_status;
     /// Confirm such a guest, and upload the keys for it.
     pub fn meshsync_storage_confirm(space: *mut meshsync_space, device: *const u8, error: *mut meshsync_error) -> meshsync_status;
