@@ -195,9 +195,11 @@ def admit(inviter: Node, space: str, node: Node) -> None:
         do(inviter, "access", "grant", space, do(node, "id")[0]["id"], "writer", "--label", label)
 
 
-def invited(site: Site, inviter: Node, space: str, *options: str) -> Node:
+def invited(site: Site, inviter: Node, space: str) -> Node:
     peer = site.new()
-    do(peer, "space", "join", do(inviter, "space", "invite", space, *options)[0]["ticket"])
+    # The nodes run at the date of their archive, but a storage's directory has today's.
+    ticket = do(inviter, "space", "invite", space, "--expires", "never")[0]["ticket"]
+    do(peer, "space", "join", ticket)
     admit(inviter, space, peer)
     return peer
 
@@ -323,7 +325,7 @@ def check_storage(site: Site, path: Path) -> Any:
     owners = [site.kept(one) for one in site.folders() if f"{site.name}/{one}" not in PARTNERS]
     node, space = next((node, space) for node in owners for space in spaces(node)
                        if uses_storage(node, space))
-    peer = invited(site, node, space, "--expires", "never")  # The directory has today's date.
+    peer = invited(site, node, space)
     do(peer, "storage", "locate", space, site.root / path)
     write_back(node, peer, space,
                lambda: [do(one, "storage", "sync", space) for one in (node, peer) * 2])
