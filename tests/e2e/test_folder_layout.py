@@ -2,12 +2,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests marker files, --work-dir, rebuilt directories and FUSE mounts. Arguments select cases."""
 
+import glob
 import os
 import re
 import shutil
 import subprocess
 import sys
 import tempfile
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -15,6 +17,7 @@ from sharers import Machine
 from support import ROOT, Checks, Place, main, until
 
 SECONDS = 60
+KEPT_S = 1798864560  # An hour after the kept store's old version, which lasts for a week.
 SECRET = b"the text of an old version "
 
 
@@ -156,8 +159,13 @@ def private_files(checks: Checks, place: Place) -> None:
 def kept_store(checks: Checks, place: Place) -> None:
     a = Machine(place, "a")
     tool("tar", "-xpf", Path(ROOT, "tests/vectors/folders-marker-1.tar.xz"), "-C", a.home)
+    today = a.env
+    a.env = {**today, "LD_PRELOAD": glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0],
+             "FAKETIME": f"{KEPT_S - time.time():+.0f}", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+             "FAKETIME_FORCE_MONOTONIC_FIX": "0"}
     a.must("folder", "add", "data", "data")
     checks.equal(old_versions(a), [b"first"], "the kept old version")
+    a.env = today  # The file system dates the following edits.
     a.write("data/key", "edited")
     (a.home / "data/file").unlink()
     sync_holding(a)
