@@ -226,8 +226,9 @@ def check_reservation(checks: Checks, place: Place) -> None:
     write_files({"data/file": "1", "elsewhere/data/file": "2"})
     for path in "elsewhere/data", "data":
         node.must("push", TOP / path)
-        checks.equal([one["name"] for one in node.must("space", "list").lines()],
-                     ["data", "data-2"], f"{path}: only the reserved path gets the unused space")
+        # The unused space has no saved recovery key, so a new one takes its name.
+        checks.equal(sorted(one["name"] for one in node.must("space", "list").lines()),
+                     ["data", "data-2"], f"{path}: only the reserved path gets the unused name")
 
 
 def start_connectors(place: Place, node: Node) -> tuple[Puppet, Puppet]:
