@@ -120,6 +120,33 @@ def outage(checks, team):
     checks.that(team.job.tree("images") == third, "a clone under another mount point")
 
 
+def lost_marker(checks, team):
+    ada, ben = team.publish()
+    team.give_key()
+    marker = (team.disk / "id").read_bytes()
+    (team.disk / "id").unlink()
+    team.pulls(team.job, team.first, pin_of=ada)
+    checks.that(not (team.disk / "id").exists(), "a job writes nothing")
+    second = edit(ben, "new")
+    ben.must("push", "images")
+    checks.equal((team.disk / "id").read_bytes(), marker, "the next push restores the marker")
+    team.pulls(ada, second, pin_of=ben)
+
+    ada.write("model", "weights")
+    ada.must("push", "model", "--to", team.disk.with_name("other"))
+    team.disk.rename(team.disk.with_name("away"))
+    team.disk.with_name("other").rename(team.disk)
+    (team.disk / "id").unlink()
+    before = sorted(team.disk.rglob("*"))
+    edit(ada, "third")
+    fails(checks, ada.run("push", "images"), 3, "no storage")
+    checks.equal(sorted(team.disk.rglob("*")), before, "another path's storage is not taken over")
+    team.disk.rename(team.disk.with_name("other"))
+    team.disk.with_name("away").rename(team.disk)
+    ada.must("push", "images")
+    team.pulls(team.job, ada.tree("images"), pin_of=ada)
+
+
 def pins(checks, team):
     ada, ben = team.publish()
     team.give_key()
@@ -427,9 +454,9 @@ def bucket(checks, team):
 
 
 def test(checks):
-    for case in (streaming, mistakes, outage, pins, frees_the_node, damaged_before_clean,
-                 served_before, losses, removal, detached, replaced, names, restored, fallback,
-                 bucket):
+    for case in (streaming, mistakes, outage, lost_marker, pins, frees_the_node,
+                 damaged_before_clean, served_before, losses, removal, detached, replaced, names,
+                 restored, fallback, bucket):
         if case.__name__ in sys.argv or (len(sys.argv) == 1 and case is not bucket):
             with Place("push-to") as place:
                 case(checks, Team(checks, place))

@@ -117,7 +117,7 @@ static meshsync_status scan_list(struct log_scan *scan, meshsync_error *error)
     /* An unchanged log identifies the storage too, which saves an idle visit one request. */
     if (!scan->has_marker &&
         (scan->has_grown || scan->has_lost || scan->count == 0 || storage->state->uploads > 0)) {
-        status = msy_storage_check_id(storage, NULL, error);
+        status = msy_storage_recognize(storage, scan->count > 0, error);
         scan->has_marker = true;
     }
     if (status != MESHSYNC_OK) {

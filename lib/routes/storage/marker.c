@@ -22,6 +22,14 @@ static meshsync_bytes marker_id(const struct msy_storage *storage, char text[MAR
     return msy_key_name(text);
 }
 
+static meshsync_status marker_fail_absent(const struct msy_storage *storage, meshsync_error *error)
+{
+    return msy_fail(
+        error, MESHSYNC_E_UNREACHABLE,
+        "there is no storage at '%.120s'; check the %s, or have an administrator add it again",
+        storage->url, storage->url[0] == '/' ? "mount" : "endpoint");
+}
+
 meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absent,
                                      meshsync_error *error)
 {
@@ -34,10 +42,7 @@ meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absen
         *is_absent = true;
         status = MESHSYNC_OK;
     } else if (status == MESHSYNC_E_NOT_FOUND) {
-        status = msy_fail(
-            error, MESHSYNC_E_UNREACHABLE,
-            "there is no storage at '%.120s'; check the %s, or have an administrator add it again",
-            storage->url, storage->url[0] == '/' ? "mount" : "endpoint");
+        status = marker_fail_absent(storage, error);
     } else if (status == MESHSYNC_OK &&
                !msy_bytes_equal(msy_buf_bytes(&found), marker_id(storage, text))) {
         status = found.len > words + 2 && memcmp(found.data, text, words) == 0 &&
@@ -50,6 +55,33 @@ meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absen
                                 storage->url);
     }
     msy_buf_fini(&found);
+    return status;
+}
+
+meshsync_status msy_storage_recognize(struct msy_storage *storage, bool has_log,
+                                      meshsync_error *error)
+{
+    struct msy_storage_state *state = storage->state;
+    bool is_absent = false, changed = false;
+    meshsync_status status = msy_storage_check_id(storage, has_log ? &is_absent : NULL, error);
+    if (status == MESHSYNC_OK && is_absent) {
+        status = msy_keys_read(storage, &changed, error);
+        status = status == MESHSYNC_OK && state->ledger.grants.len == 0
+                     ? marker_fail_absent(storage, error)
+                     : status;
+    }
+    state->lacks_marker = status == MESHSYNC_OK && is_absent;
+    return status;
+}
+
+meshsync_status msy_storage_restore_id(struct msy_storage *storage, meshsync_error *error)
+{
+    char text[MARKER_BYTES];
+    const meshsync_status status =
+        storage->state->lacks_marker
+            ? msy_storage_put(storage, "id", marker_id(storage, text), error)
+            : MESHSYNC_OK;
+    storage->state->lacks_marker = status != MESHSYNC_OK;
     return status;
 }
 

@@ -199,6 +199,7 @@ static meshsync_status session_prepare(struct msy_storage *storage, const void *
     status = status == MESHSYNC_OK ? msy_storage_look(storage, error) : status;
     status = status == MESHSYNC_OK && !storage->may_write ? session_refuse(storage, error) : status;
     status = status == MESHSYNC_OK ? session_check_full(storage, error) : status;
+    status = status == MESHSYNC_OK ? msy_storage_restore_id(storage, error) : status;
     status = status == MESHSYNC_OK ? msy_keys_supply(storage, error) : status;
     return status == MESHSYNC_OK ? msy_storage_announce_mount(storage, error) : status;
 }

@@ -44,6 +44,7 @@ struct msy_storage_state {
     bool is_workcopy;        /* A push, pull or prune, which confirms the tags by itself. */
     bool is_current;         /* The session is for the space's own URL, and ends if that changes. */
     bool lacks_files;        /* The last upload left files that neither side has. */
+    bool lacks_marker;       /* The storage has lost its object `id`, which a writer restores. */
     bool defers_outcome;     /* A visit stores only its final result. */
     meshsync_error unusable; /* Why the last read could not use an envelope, or else OK. */
 
