@@ -175,6 +175,79 @@ def verifying(checks, bucket):
     checks.that("lost changes" in ada.run("content", "verify", "d").err, "a lost envelope")
 
 
+def small_objects(checks, bucket):
+    """No job depends on the object `id`, and errors name damaged keys and archived objects."""
+    ada, _, _ = pushed(bucket, {"a": noise(9000)})
+    key = re.search(r"msk1\S+", ada.must("share", "d", "--read-key", "jobs").out)[0]
+    recovery = next(ada.home.rglob("recovery-keys/*.txt")).read_text()
+    jobs = (bucket.machine(f"job{i}") for i in range(99))
+    good = bucket.objects["id"]
+    digit = b"1" if good[-2:-1] == b"0" else b"0"
+    for what, data in ("a digit", good[:-2] + digit + b"\n"), ("noise", noise(52)), ("lost", b""):
+        bucket.objects["id"] = data
+        if not data:
+            del bucket.objects["id"]
+        job = next(jobs)
+        checks.that(job.run("clone", key, "d").code == 0 and job.tree("d") == ada.tree("d"), what)
+        checks.that("object id is damaged" in ada.run("content", "verify", "d").err, what)
+        ada.run("storage", "repair", "d")
+        checks.equal(bucket.objects.get("id"), good, f"a repair after {what}")
+    bucket.objects["id"] = other = good[:19] + noise(16).hex().encode() + b"\n"
+    checks.that("other data" in ada.run("storage", "repair", "d").err
+                and bucket.objects["id"] == other, "the marker of another space stays")
+    bucket.objects["id"] = good
+
+    for prefix in "log/", "packs/":
+        bucket.archived = set(bucket.names(prefix))
+        answer = next(jobs).run("clone", key, "d")
+        checks.that(re.search(rf"object {prefix}\w+ is archived", answer.err), prefix, answer)
+    bucket.archived = set()
+
+    for name in bucket.names("keys/"):
+        flip(bucket, name, 40)
+    heir = next(jobs)
+    heir.must("init")
+    for answer in (next(jobs).run("clone", key, "d"),
+                   heir.run("storage", "recover", "d", URL, data=recovery.encode())):
+        checks.that(re.search(r"keys/\w+ is damaged.*storage repair", answer.err), "keys", answer)
+    ada.must("storage", "repair", "d")
+    heir.must("storage", "recover", "d", URL, data=recovery.encode())
+
+    ada.must("tag", "d", "late", "--at", "main")
+    name = max(bucket.names("log/"))
+    flip(bucket, name, len(bucket.objects[name]) - 2)
+    checks.that(name in heir.must("storage", "repair", "d").err, "a repair names what it gives up")
+
+
+def syncing(checks, bucket):
+    """A plain sync repairs from the working copy, and is incomplete while a file remains lost."""
+    data = noise(300000)
+    ada, _, _ = pushed(bucket, {"a": data})
+    flip(bucket, bucket.names("packs/")[0], 99999)
+    ada.run("content", "verify", "d")
+    ada.write("d/a", "an edit")
+    answer = ada.run("sync")
+    checks.that(answer.code > 0 and "files/a" in answer.err and "everything" not in answer.out,
+                "no copy", answer)
+    ada.write("d/a", data)
+    ada.must("sync")
+    answer = ada.run("content", "verify", "d")
+    checks.that(answer.code == 0 and "none needs a repair" in answer.err, "repaired", answer)
+
+
+def restored_backup(checks, bucket):
+    """Checking an erasure removes the data that a backup of the bucket has brought back."""
+    ada, _, _ = pushed(bucket, {"secret": noise(300000), "kept": noise(9000)})
+    backup = dict(bucket.objects)
+    (ada.home / "d/secret").unlink()
+    ada.must("push", "d")
+    ada.must("erase", "d", "files", "secret")
+    bucket.objects |= backup
+    ada.must("erase", "d")
+    checks.that(bucket.size() < 99999 and not set(bucket.names("log/")) & set(backup), "erased")
+    checks.that(pull_again(ada).code == 0 and ada.tree("d").keys() == {"kept"}, "the rest stays")
+
+
 def damaged_node(checks, bucket):
     ada, bob, data = bucket.machine("ada"), bucket.machine("bob"), noise(9000)
     ada.write("d/a", data)
@@ -278,8 +351,8 @@ def any_space(checks, bucket):
 
 
 def test(checks):
-    for case in (costs, resuming, damage, reporting, verifying, damaged_node, removing,
-                 reinstating, revoking, any_space):
+    for case in (costs, resuming, damage, reporting, verifying, small_objects, syncing,
+                 restored_backup, damaged_node, removing, reinstating, revoking, any_space):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("packs") as place, Bucket(place) as bucket:
                 case(checks, bucket)

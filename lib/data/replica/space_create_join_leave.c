@@ -249,7 +249,8 @@ static const char *spaces_join_refusal(struct msy_replica *replica,
     /* The founder needs no admission. After a restore, nobody else may be able to invite it. */
     if (ticket->expires_ms != 0 && ticket->expires_ms < replica->now_ms &&
         memcmp(ticket->founder, msy_identity_public(replica->identity), sizeof row->founder) != 0) {
-        return "the ticket has expired: ask for a new one";
+        return "the ticket has expired by this machine's clock: check the clock, or ask for a new "
+               "one";
     }
     if (!spaces_name_valid(msy_key_name(row->name))) {
         return "a space's name must be 1 to 64 bytes of UTF-8 without zero bytes";

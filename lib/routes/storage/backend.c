@@ -176,6 +176,23 @@ meshsync_status msy_backend_attach(struct msy_storage *storage, meshsync_error *
     return status;
 }
 
+bool msy_backend_is_archived(const meshsync_cold_tier *backend, meshsync_status status)
+{
+    return status == MESHSYNC_E_STATE && msy_bucket_is_backend(backend);
+}
+
+meshsync_status msy_backend_read(const meshsync_cold_tier *backend, const char *name,
+                                 uint64_t offset, void *buffer, size_t *len, meshsync_error *error)
+{
+    const meshsync_status status = backend->get(backend->user, name, offset, buffer, len, error);
+    return msy_backend_is_archived(backend, status)
+               ? msy_fail(error, status,
+                          "the storage's object %s is archived; restore it to a storage class "
+                          "with direct reads",
+                          name)
+               : status;
+}
+
 void msy_backends_cancel(meshsync_node *node)
 {
     (void)pthread_mutex_lock(&node->storages->lock);

@@ -21,6 +21,11 @@ meshsync_status msy_backend_get(meshsync_node *node, const char *url, meshsync_c
 /* Sets storage->backend for storage->url. */
 meshsync_status msy_backend_attach(struct msy_storage *storage, meshsync_error *error);
 bool msy_backend_is_directory(const struct msy_storage *storage);
+/* True if a read with this status shows that the object's storage class allows no direct reads. */
+bool msy_backend_is_archived(const meshsync_cold_tier *backend, meshsync_status status);
+/* Calls the backend's `get`, and names an archived object, since the user must restore it. */
+meshsync_status msy_backend_read(const meshsync_cold_tier *backend, const char *name,
+                                 uint64_t offset, void *buffer, size_t *len, meshsync_error *error);
 /* Returns the length of a URL without its parameters, which concern only this machine. */
 size_t msy_backend_shared_len(const char *url);
 void msy_backends_cancel(meshsync_node *node);

@@ -7,6 +7,9 @@
 #include "node/storage_hooks.h"
 #include "storage/backend.h"
 #include "storage/evacuate.h"
+#include "storage/pack_audit.h"
+#include "storage/pack_marks.h"
+#include "storage/packs.h"
 #include "storage/session.h"
 
 /* Providers charge for each request, so the pause doubles while there is no news. */
@@ -277,6 +280,17 @@ static void visitors_drain(meshsync_node *node)
 
 /* ---- Visits on the caller's thread ---- */
 
+/* A sync is the remedy for known damage, so it is incomplete while files remain lost. */
+static meshsync_status visitors_sync(struct msy_storage *storage, meshsync_error *error)
+{
+    storage->state->is_sync = true;
+    const meshsync_status status = msy_storage_visit(storage, error);
+    return status == MESHSYNC_OK && storage->may_write &&
+                   msy_packs_mark_peek(storage, MSY_PACKS_HEALTH) != 0
+               ? msy_packs_audit_sync(storage, error)
+               : status;
+}
+
 static void visitors_round(meshsync_node *node, const struct msy_deadline *deadline,
                            uint64_t bytes_max, struct msy_relay_round *round)
 {
@@ -293,7 +307,7 @@ static void visitors_round(meshsync_node *node, const struct msy_deadline *deadl
         if (storage != NULL) {
             storage->state->deadline_ms = deadline->stall_ms == 0 ? deadline->at_ms : 0;
             status = bytes_max == 0
-                         ? msy_storage_visit(storage, &error)
+                         ? visitors_sync(storage, &error)
                          : msy_fail(&error, MESHSYNC_E_UNSUPPORTED,
                                     "a storage cannot keep a budget of bytes: sync without one");
             round->report.in_bytes += storage->state->in_bytes;
@@ -301,7 +315,10 @@ static void visitors_round(meshsync_node *node, const struct msy_deadline *deadl
             msy_storage_close(storage);
         }
         round->relays += 1;
-        round->report.peers += status == MESHSYNC_OK ? 1 : 0;
+        round->report.peers +=
+            status == MESHSYNC_OK || msy_error_reason(&error) == MESHSYNC_REASON_SYNC_INCOMPLETE
+                ? 1
+                : 0;
         round->error = status == MESHSYNC_OK ? round->error : error;
     }
 }
@@ -410,6 +427,35 @@ static meshsync_status visitors_check_tags(meshsync_space *space, meshsync_error
                           cause.message);
 }
 
+/* A backup of the storage may have brought erased data back since the erasure was finished. Only a
+ * pushed path can tell that from files that were replaced later. If the storage does not answer,
+ * the last result stands. */
+static meshsync_status visitors_erase_again(meshsync_space *space, meshsync_error *error)
+{
+    struct msy_storage *storage = NULL;
+    struct msy_packs *packs = NULL;
+    meshsync_error why = {.status = MESHSYNC_OK}, delay = why;
+    if (msy_storage_open(space, NULL, &storage, &why) != MESHSYNC_OK) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = storage->may_delete && storage->erasures > 0
+                                 ? msy_packs_new(storage, &packs, &why)
+                                 : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && packs != NULL && msy_packs_is_pushed(packs) &&
+        msy_storage_read(storage, &why) == MESHSYNC_OK) {
+        status = msy_storage_write(storage, &why);
+        status = status == MESHSYNC_OK ? msy_packs_erase(packs, true, &delay) : status;
+    }
+    msy_packs_free(packs);
+    msy_storage_close(storage);
+    const meshsync_error *cause = status != MESHSYNC_OK ? &why : &delay;
+    return status == MESHSYNC_OK && delay.status == MESHSYNC_OK
+               ? MESHSYNC_OK
+               : msy_fail_from(error,
+                               status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_E_UNREACHABLE,
+                               cause, "the storage may hold erased data again: %s", cause->message);
+}
+
 static meshsync_status visitors_erase(meshsync_space *space, meshsync_erase_report *report,
                                       meshsync_error *error)
 {
@@ -417,7 +463,7 @@ static meshsync_status visitors_erase(meshsync_space *space, meshsync_erase_repo
     meshsync_storage_info info = {.size = sizeof info};
     meshsync_status status = meshsync_storage_get(space->handle, &info, NULL);
     if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && info.erasure_pending == 0)) {
-        return MESHSYNC_OK;
+        return status == MESHSYNC_OK ? visitors_erase_again(space, error) : MESHSYNC_OK;
     }
     status = visitors_try(space, MSY_STORAGE_AFTER_ERASING, error);
     if (status == MESHSYNC_OK && report->held_by != MESHSYNC_HELD_BY_NOTHING) {
@@ -428,9 +474,9 @@ static meshsync_status visitors_erase(meshsync_space *space, meshsync_erase_repo
         const bool has_writer = memcmp(info.erasure_awaits, nobody, sizeof nobody) != 0;
         report->held_by = MESHSYNC_HELD_BY_STORAGE;
         memcpy(report->device, has_writer ? info.erasure_awaits : space->node->id, sizeof nobody);
-        status = has_writer ? status : visitors_check_tags(space, error);
+        return has_writer ? status : visitors_check_tags(space, error);
     }
-    return status;
+    return status == MESHSYNC_OK ? visitors_erase_again(space, error) : status;
 }
 
 static void visitors_errand(meshsync_space *space, enum msy_storage_errand errand)

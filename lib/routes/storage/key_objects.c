@@ -3,12 +3,13 @@
 #include "storage/key_objects.h"
 
 #include "secure/aead.h"
+#include "storage/backend.h"
 #include "storage/key_rules.h"
 #include "storage/key_seal.h"
 #include "storage/storage_time.h"
 
 enum {
-    GRANT_NAME_BYTES = 5 + 32 + 1,
+    GRANT_NAME_BYTES = MSY_KEY_OBJECT_NAME_BYTES,
     GRANT_BYTES_MAX = 4 << 20, /* Enough for 20,000 keys. */
     GRANT_OBJECTS_MAX = 100000
 };
@@ -207,18 +208,28 @@ struct grant_reader {
     struct msy_buf listed, object, plain;
     meshsync_bytes envelope, encoded; /* These and the manifest point into `object`. */
     struct msy_key_manifest manifest;
+    bool is_damaged; /* The object that was verified last. */
 };
+
+/* The name of a key object is its hash. */
+static bool grant_is_intact(const struct grant_reader *reader, const struct msy_known_grant *known)
+{
+    const meshsync_bytes object = msy_buf_bytes(&reader->object);
+    uint8_t id[sizeof known->id];
+    msy_hash(id, sizeof id, &object, 1);
+    return memcmp(id, known->id, sizeof id) == 0;
+}
 
 /* Rule 2. Decrypts the manifest in place. */
 static bool grant_verify(struct grant_reader *reader, const struct msy_known_grant *known)
 {
     const meshsync_bytes object = msy_buf_bytes(&reader->object);
-    uint8_t id[sizeof known->id], key[MSY_AEAD_KEY_BYTES];
+    uint8_t key[MSY_AEAD_KEY_BYTES];
     struct msy_cursor in;
     uint32_t len = 0;
-    msy_hash(id, sizeof id, &object, 1);
+    reader->is_damaged = !grant_is_intact(reader, known);
     msy_cursor_init(&in, object);
-    if (memcmp(id, known->id, sizeof id) != 0 || !msy_cursor_be32(&in, &len) ||
+    if (reader->is_damaged || !msy_cursor_be32(&in, &len) ||
         !msy_cursor_bytes(&in, len, &reader->envelope) ||
         msy_cursor_left(&in) < MSY_AEAD_EXTRA_BYTES + MSY_SIGN_BYTES) {
         return false;
@@ -318,6 +329,9 @@ static meshsync_status grant_fetch(struct grant_reader *reader, struct msy_known
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     if (!grant_verify(reader, known)) { /* Writers supply its keys again. */
+        if (reader->is_damaged) {
+            memcpy(storage->state->damaged_keys, name, sizeof name);
+        }
         return msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) &&
                        storage->state->has_compacted
                    ? msy_storage_delete(storage, name, error)
@@ -381,6 +395,7 @@ meshsync_status msy_keys_read(struct msy_storage *storage, bool *changed, meshsy
     msy_buf_init(&reader.listed, storage->alloc,
                  GRANT_OBJECTS_MAX * sizeof(struct msy_known_grant));
     msy_buf_init(&reader.object, storage->alloc, GRANT_BYTES_MAX);
+    storage->state->damaged_keys[0] = '\0';
     meshsync_status status = grant_load_ticket(&reader, error);
     if (status == MESHSYNC_OK) {
         status = storage->backend.list(storage->backend.user, "keys/", grant_listed, &reader.listed,
@@ -404,6 +419,28 @@ meshsync_status msy_keys_read(struct msy_storage *storage, bool *changed, meshsy
     }
     grant_reader_fini(&reader);
     return status == MESHSYNC_OK ? msy_keys_unseal(storage) : status;
+}
+
+meshsync_status msy_keys_find_own(struct msy_storage *storage, bool *exists, meshsync_error *error)
+{
+    struct grant_reader reader = {.storage = storage};
+    msy_buf_init(&reader.listed, storage->alloc,
+                 GRANT_OBJECTS_MAX * sizeof(struct msy_known_grant));
+    msy_buf_init(&reader.object, storage->alloc, GRANT_BYTES_MAX);
+    meshsync_status status =
+        storage->backend.list(storage->backend.user, "keys/", grant_listed, &reader.listed, error);
+    const struct msy_known_grant *listed = (const void *)reader.listed.data;
+    const size_t count = reader.listed.len / sizeof *listed;
+    *exists = false;
+    for (size_t i = 0; i < count && status == MESHSYNC_OK && !*exists; i++) {
+        char name[GRANT_NAME_BYTES] = "";
+        status = msy_storage_get(storage, grant_name(&listed[i], name), 0,
+                                 (size_t)msy_get_be64(listed[i].bytes), &reader.object, error);
+        *exists = status == MESHSYNC_OK && grant_verify(&reader, &listed[i]);
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* It was just replaced. */
+    }
+    grant_reader_fini(&reader);
+    return status;
 }
 
 /* A guest uploads a key object for itself along with its join. Unlike its envelope, that object
@@ -461,18 +498,27 @@ static meshsync_status grant_search(struct grant_reader *reader, const meshsync_
                                     struct msy_ticket *ticket, meshsync_error *error)
 {
     const struct msy_known_grant *listed = (const void *)reader->listed.data;
+    const struct msy_known_grant *damaged = NULL;
+    char name[GRANT_NAME_BYTES] = "";
     meshsync_status status = MESHSYNC_E_END;
     for (size_t i = 0; i < reader->listed.len / sizeof *listed && status == MESHSYNC_E_END; i++) {
-        char name[GRANT_NAME_BYTES] = "";
         size_t len = (size_t)msy_get_be64(listed[i].bytes);
         msy_buf_reset(&reader->object);
         status = len > 0 ? msy_buf_reserve(&reader->object, len) : MESHSYNC_E_END;
         if (status == MESHSYNC_OK) {
-            status = backend->get(backend->user, grant_name(&listed[i], name), 0,
-                                  reader->object.data, &len, error);
+            status = msy_backend_read(backend, grant_name(&listed[i], name), 0, reader->object.data,
+                                      &len, error);
         }
         reader->object.len = status == MESHSYNC_OK ? len : 0;
+        damaged = grant_is_intact(reader, &listed[i]) ? damaged : &listed[i];
         status = status == MESHSYNC_OK ? grant_describe(reader, ticket) : status;
+    }
+    if (status == MESHSYNC_E_END && damaged != NULL) {
+        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
+                        "the storage has no readable keys for this recovery key, and its object %s "
+                        "is damaged; restore that from a backup, or run 'meshnode storage repair' "
+                        "on a member",
+                        grant_name(damaged, name));
     }
     return status != MESHSYNC_E_END
                ? status

@@ -7,6 +7,8 @@
 
 /* Updates the ledger's grants and keys. Sets *changed if an object has come or gone. */
 meshsync_status msy_keys_read(struct msy_storage *storage, bool *changed, meshsync_error *error);
+/* Sets *exists if any key object belongs to this space. Leaves the ledger as it is. */
+meshsync_status msy_keys_find_own(struct msy_storage *storage, bool *exists, meshsync_error *error);
 /* Describes the space in `ticket`, from any key object that the seed opens. */
 meshsync_status msy_keys_find_space(struct msy_alloc *alloc, const meshsync_cold_tier *backend,
                                     const uint8_t seed[32], struct msy_ticket *ticket,

@@ -116,8 +116,9 @@ static meshsync_status scan_list(struct log_scan *scan, meshsync_error *error)
     scan_compare(scan, &ledger->envelopes);
     /* An unchanged log identifies the storage too, which saves an idle visit one request. */
     if (!scan->has_marker &&
-        (scan->has_grown || scan->has_lost || scan->count == 0 || storage->state->uploads > 0)) {
-        status = msy_storage_recognize(storage, scan->count > 0, error);
+        (scan->has_grown || scan->has_lost || scan->count == 0 || storage->state->uploads > 0 ||
+         msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR))) {
+        status = msy_storage_check_id(storage, NULL, error);
         scan->has_marker = true;
     }
     if (status != MESHSYNC_OK) {
@@ -288,7 +289,14 @@ static void scan_complain(const struct log_scan *scan, size_t index)
     meshsync_error *out = &scan->storage->state->unusable;
     char name[MSY_LOG_NAME_BYTES];
     msy_log_name_write(&scan->known[index].name, name);
-    if (result == MSY_TAKE_LOCKED) {
+    if (result == MSY_TAKE_LOCKED && scan->storage->state->damaged_keys[0] != '\0') {
+        /* The status keeps a repair from deleting envelopes that are only locked. */
+        (void)msy_fail(out, MESHSYNC_E_REFUSED,
+                       "the storage has no readable key for this device, and its object %s is "
+                       "damaged; unless the device was revoked, run 'meshnode storage repair' on "
+                       "an up-to-date member",
+                       scan->storage->state->damaged_keys);
+    } else if (result == MSY_TAKE_LOCKED) {
         (void)msy_fail(
             out, MESHSYNC_E_REFUSED, "%s",
             scan->storage->space->node->is_read_key
@@ -310,7 +318,7 @@ static void scan_complain(const struct log_scan *scan, size_t index)
     } else if (out->status == MESHSYNC_OK) {
         (void)msy_fail(out, MESHSYNC_E_STORE_CORRUPT,
                        "the storage's object %s %s; let an up-to-date member sync, and if that "
-                       "does not help, repair the storage there",
+                       "does not help, run 'meshnode storage repair' there",
                        name,
                        result == MSY_TAKE_BASELESS  ? "needs an object that is missing"
                        : result == MSY_TAKE_REFUSED ? "has changes that this node cannot accept"

@@ -18,8 +18,8 @@ struct verify_key {
 static meshsync_status verify_fail(const char *name, meshsync_error *error)
 {
     return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                    "the storage's object %s is damaged; repair the storage on an up-to-date "
-                    "administrator",
+                    "the storage's object %s is damaged; run 'meshnode storage repair' on an "
+                    "up-to-date member",
                     name);
 }
 
@@ -96,6 +96,9 @@ meshsync_status msy_storage_log_verify(struct msy_storage *storage, meshsync_err
     if (status == MESHSYNC_OK) {
         status = verify_envelopes(storage, &before, error);
         status = status == MESHSYNC_OK ? verify_keys(storage, error) : status;
+        if (status == MESHSYNC_OK && storage->state->lacks_marker) {
+            status = verify_fail("id", error);
+        }
         if (status == MESHSYNC_E_STORE_CORRUPT) {
             msy_storage_set_outcome(storage, error);
         }

@@ -330,6 +330,23 @@ static meshsync_status post_delete_replaced(struct msy_storage *storage, meshsyn
     return status;
 }
 
+static void post_mark_replaced(const struct msy_storage *storage, struct msy_known_envelope *known)
+{
+    if (!post_replaces(storage, known)) {
+        return;
+    }
+    if ((known->flags & (MSY_KNOWN_APPLIED | MSY_KNOWN_REPLACED)) == 0 &&
+        msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR)) {
+        char name[MSY_LOG_NAME_BYTES];
+        msy_log_name_write(&known->name, name);
+        msy_log_write(&storage->space->node->log, MSY_LOG_WARN, "packs",
+                      "the repair deletes %s, which this node could never read; let the other "
+                      "members sync before you prune, so that its changes return",
+                      name);
+    }
+    known->flags |= MSY_KNOWN_REPLACED | MSY_KNOWN_SETTLED;
+}
+
 meshsync_status msy_storage_log_write(struct msy_storage *storage, meshsync_error *error)
 {
     MSY_ASSERT(storage->state->has_read && storage->may_write);
@@ -354,8 +371,7 @@ meshsync_status msy_storage_log_write(struct msy_storage *storage, meshsync_erro
     MSY_ASSERT(!compacts || state->ledger.envelopes.len > count * sizeof *known ||
                state->view.tips.count == 0 || plan.first > 0);
     for (size_t i = plan.first; compacts && i < count; i++) {
-        known[i].flags |=
-            post_replaces(storage, &known[i]) ? MSY_KNOWN_REPLACED | MSY_KNOWN_SETTLED : 0;
+        post_mark_replaced(storage, &known[i]);
     }
     state->wants_compaction = false;
     state->has_compacted = state->has_compacted || (compacts && plan.first == 0);

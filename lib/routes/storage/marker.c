@@ -7,14 +7,14 @@
 #include "storage/backend.h"
 #include "storage/key_objects.h"
 
-enum { MARKER_BYTES = 64 };
+enum { MARKER_BYTES = 64, MARKER_HASH_BYTES = 16 };
 #define MARKER_WORDS "meshsync storage "
 
 static meshsync_bytes marker_id(const struct msy_storage *storage, char text[MARKER_BYTES])
 {
     const meshsync_bytes parts[] = {msy_key_name("meshsync storage id 1"),
                                     msy_bytes(storage->space->id, sizeof storage->space->id)};
-    uint8_t hash[16];
+    uint8_t hash[MARKER_HASH_BYTES];
     char hex[2 * sizeof hash + 1] = "";
     msy_hash(hash, sizeof hash, parts, 2);
     msy_hex_encode(hex, hash, sizeof hash);
@@ -22,55 +22,65 @@ static meshsync_bytes marker_id(const struct msy_storage *storage, char text[MAR
     return msy_key_name(text);
 }
 
-static meshsync_status marker_fail_absent(const struct msy_storage *storage, meshsync_error *error)
+/* The marker of another space differs in nearly all digits, and a damaged one in few. */
+static bool marker_is_foreign(meshsync_bytes found, meshsync_bytes own)
 {
-    return msy_fail(
-        error, MESHSYNC_E_UNREACHABLE,
-        "there is no storage at '%.120s'; check the %s, or have an administrator add it again",
-        storage->url, storage->url[0] == '/' ? "mount" : "endpoint");
+    size_t different = 0;
+    if (found.len != own.len || memcmp(found.data, own.data, strlen(MARKER_WORDS)) != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < own.len; i++) {
+        different += found.data[i] != own.data[i] ? 1 : 0;
+    }
+    return different > MARKER_HASH_BYTES;
+}
+
+static meshsync_status marker_judge(struct msy_storage *storage, meshsync_bytes found,
+                                    bool is_absent, meshsync_error *error)
+{
+    const size_t words = strlen(MARKER_WORDS);
+    char text[MARKER_BYTES];
+    const meshsync_bytes own = marker_id(storage, text);
+    bool is_own = msy_bytes_equal(found, own);
+    storage->state->lacks_marker = false;
+    if (is_own) {
+        return MESHSYNC_OK;
+    }
+    if (found.len > words + 2 && memcmp(found.data, text, words) == 0 &&
+        memcmp(found.data, text, words + 2) != 0) {
+        return msy_fail(error, MESHSYNC_E_STORE_VERSION,
+                        "the storage has the format of a later release; update meshsync");
+    }
+    const meshsync_status status =
+        marker_is_foreign(found, own) ? MESHSYNC_OK : msy_keys_find_own(storage, &is_own, error);
+    if (status != MESHSYNC_OK || is_own) {
+        storage->state->lacks_marker = is_own;
+        return status;
+    }
+    return is_absent ? msy_fail(error, MESHSYNC_E_UNREACHABLE,
+                                "there is no storage at '%.120s'; check the %s, or have an "
+                                "administrator add it again",
+                                storage->url, storage->url[0] == '/' ? "mount" : "endpoint")
+                     : msy_fail(error, MESHSYNC_E_EXISTS,
+                                "'%.120s' is the storage of other data; give each space or path "
+                                "its own prefix or directory",
+                                storage->url);
 }
 
 meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absent,
                                      meshsync_error *error)
 {
-    const size_t words = strlen(MARKER_WORDS);
-    char text[MARKER_BYTES];
     struct msy_buf found;
-    msy_buf_init(&found, storage->alloc, sizeof text);
-    meshsync_status status = msy_storage_get(storage, "id", 0, sizeof text, &found, error);
+    msy_buf_init(&found, storage->alloc, MARKER_BYTES);
+    meshsync_status status = msy_storage_get(storage, "id", 0, MARKER_BYTES, &found, error);
     if (status == MESHSYNC_E_NOT_FOUND && is_absent != NULL) {
         *is_absent = true;
         status = MESHSYNC_OK;
-    } else if (status == MESHSYNC_E_NOT_FOUND) {
-        status = marker_fail_absent(storage, error);
-    } else if (status == MESHSYNC_OK &&
-               !msy_bytes_equal(msy_buf_bytes(&found), marker_id(storage, text))) {
-        status = found.len > words + 2 && memcmp(found.data, text, words) == 0 &&
-                         memcmp(found.data, text, words + 2) != 0
-                     ? msy_fail(error, MESHSYNC_E_STORE_VERSION,
-                                "the storage has the format of a later release; update meshsync")
-                     : msy_fail(error, MESHSYNC_E_EXISTS,
-                                "'%.120s' is the storage of other data; give each space or path "
-                                "its own prefix or directory",
-                                storage->url);
+    } else if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ||
+               msy_backend_is_archived(&storage->backend, status)) {
+        status = marker_judge(storage, msy_buf_bytes(&found), status != MESHSYNC_OK, error);
     }
     msy_buf_fini(&found);
-    return status;
-}
-
-meshsync_status msy_storage_recognize(struct msy_storage *storage, bool has_log,
-                                      meshsync_error *error)
-{
-    struct msy_storage_state *state = storage->state;
-    bool is_absent = false, changed = false;
-    meshsync_status status = msy_storage_check_id(storage, has_log ? &is_absent : NULL, error);
-    if (status == MESHSYNC_OK && is_absent) {
-        status = msy_keys_read(storage, &changed, error);
-        status = status == MESHSYNC_OK && state->ledger.grants.len == 0
-                     ? marker_fail_absent(storage, error)
-                     : status;
-    }
-    state->lacks_marker = status == MESHSYNC_OK && is_absent;
     return status;
 }
 
@@ -95,12 +105,12 @@ static meshsync_status marker_find_foreign(void *listing, const char *name, uint
 meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *error)
 {
     char text[MARKER_BYTES];
-    bool is_used = false, changed = false;
+    bool is_used = false, is_own = false;
     meshsync_status status =
         storage->backend.list(storage->backend.user, "", marker_find_foreign, &is_used, error);
     if (is_used) { /* A key object of this space shows that only the marker was lost. */
-        status = msy_keys_read(storage, &changed, error);
-        if (status != MESHSYNC_OK || storage->state->ledger.grants.len == 0) {
+        status = msy_keys_find_own(storage, &is_own, error);
+        if (status != MESHSYNC_OK || !is_own) {
             return msy_fail(
                 error, MESHSYNC_E_EXISTS,
                 "'%.150s' is not empty; choose a new prefix or directory for the storage",

@@ -5,14 +5,11 @@
 
 #include "storage/state.h"
 
-/* Checks the object `id`. `is_absent` may be NULL, which makes its absence an error. */
+/* Checks the object `id`. If that is lost or damaged, a key object of the space identifies the
+ * storage. With `is_absent`, which may be NULL, a missing object only sets that. */
 meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absent,
                                      meshsync_error *error);
-/* The same check for a visit. A storage that has lost only that object is recognized by a key
- * object of this space, so that nobody is locked out. */
-meshsync_status msy_storage_recognize(struct msy_storage *storage, bool has_log,
-                                      meshsync_error *error);
-/* Writes that object again, if the visit has found it lost. */
+/* Writes that object again, if the last check found it lost or damaged. */
 meshsync_status msy_storage_restore_id(struct msy_storage *storage, meshsync_error *error);
 /* Writes that object, if the storage is empty. */
 meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *error);

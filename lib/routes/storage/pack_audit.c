@@ -381,6 +381,15 @@ static meshsync_status audit_packs(struct msy_packs *packs, meshsync_content_rep
     return status;
 }
 
+static bool audit_has_met_damage(const struct msy_packs *packs)
+{
+    bool has = packs->unreadable.status != MESHSYNC_OK;
+    for (uint32_t i = 1; i < packs->packs.end && !has; i++) {
+        has = packs->packs.items[i].has_failed;
+    }
+    return has;
+}
+
 meshsync_status msy_packs_verify(struct msy_packs *packs, const char *tag,
                                  meshsync_content_report *report)
 {
@@ -392,6 +401,11 @@ meshsync_status msy_packs_verify(struct msy_packs *packs, const char *tag,
     meshsync_status status = msy_packs_refresh(packs);
     status = status == MESHSYNC_OK && tag == NULL ? audit_packs(packs, report) : status;
     status = status == MESHSYNC_OK ? audit_run(packs, tag, true) : status;
+    if (status == MESHSYNC_OK && tag == NULL && audit_has_met_damage(packs)) {
+        msy_log_write(
+            &packs->storage->space->node->log, MSY_LOG_WARN, "packs",
+            "despite that damage, every needed file is readable, and none needs a repair");
+    }
     if (log.status != MESHSYNC_OK && status != MESHSYNC_OK) {
         msy_log_write(&packs->storage->space->node->log, MSY_LOG_WARN, "storage", "%s",
                       log.message);

@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-#include "bucket/bucket.h"
+#include "storage/backend.h"
 #include "storage/pack_marks.h"
 
 enum { PACK_REPORT_NAME_BYTES = sizeof MSY_PACK_REPORTS + (size_t)2 * MSY_PACK_ID_BYTES };
@@ -56,7 +56,7 @@ void msy_packs_describe_health(struct msy_storage *storage, meshsync_storage_inf
 bool msy_packs_is_damage(const struct msy_packs *packs, meshsync_status status)
 {
     return status == MESHSYNC_E_STORE_CORRUPT ||
-           (status == MESHSYNC_E_STATE && msy_bucket_is_backend(&packs->storage->backend));
+           msy_backend_is_archived(&packs->storage->backend, status);
 }
 
 static const char *pack_report_name(const struct msy_pack *pack, char name[PACK_REPORT_NAME_BYTES])

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "files/common.h"
+#include "storage/backend.h"
 
 enum {
     PACK_STORED_BLOCK_BYTES = MSY_PACK_BLOCK_BYTES + MSY_AEAD_EXTRA_BYTES,
@@ -100,8 +101,7 @@ meshsync_status msy_pack_get(const struct msy_pack_object *object, struct msy_cs
     size_t got = wanted;
     meshsync_status status = msy_buf_reserve(plain, wanted);
     if (status == MESHSYNC_OK) {
-        status = object->backend->get(object->backend->user, object->name, offset, plain->data,
-                                      &got, error);
+        status = msy_backend_read(object->backend, object->name, offset, plain->data, &got, error);
     }
     for (uint64_t block = first; status == MESHSYNC_OK && block < end; block++) {
         uint8_t *at = plain->data + (block - first) * PACK_STORED_BLOCK_BYTES;

@@ -9,6 +9,7 @@
 #include "base/interrupt.h"
 #include "node/private_files.h"
 #include "secure/keyring.h"
+#include "storage/backend.h"
 #include "storage/key_rules.h"
 #include "storage/storage_time.h"
 
@@ -305,7 +306,7 @@ meshsync_status msy_storage_get(struct msy_storage *storage, const char *name, u
     meshsync_status status = state_tick(storage, error);
     status = status == MESHSYNC_OK ? msy_buf_reserve(out, len) : status;
     if (status == MESHSYNC_OK && len > 0) {
-        status = storage->backend.get(storage->backend.user, name, offset, out->data, &got, error);
+        status = msy_backend_read(&storage->backend, name, offset, out->data, &got, error);
     }
     out->len = status == MESHSYNC_OK && got <= len ? got : 0;
     storage->state->in_bytes += out->len;

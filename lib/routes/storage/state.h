@@ -11,6 +11,8 @@
 #include "storage/formats.h"
 #include "storage/storage.h"
 
+enum { MSY_KEY_OBJECT_NAME_BYTES = 5 + 32 + 1 }; /* "keys/", its hash, and a zero. */
+
 struct msy_storage_state {
     struct msy_storage_place place;
     struct msy_relay_view view;
@@ -44,9 +46,12 @@ struct msy_storage_state {
     bool is_workcopy;        /* A push, pull or prune, which confirms the tags by itself. */
     bool is_current;         /* The session is for the space's own URL, and ends if that changes. */
     bool lacks_files;        /* The last upload left files that neither side has. */
-    bool lacks_marker;       /* The storage has lost its object `id`, which a writer restores. */
+    bool lacks_marker;       /* The object `id` is lost or damaged. */
     bool defers_outcome;     /* A visit stores only its final result. */
     meshsync_error unusable; /* Why the last read could not use an envelope, or else OK. */
+
+    /* A damaged key object that the last read has met, or else empty. */
+    char damaged_keys[MSY_KEY_OBJECT_NAME_BYTES];
 
     /* See storage_time.h. The offset is the storage's clock minus this machine's, or 0. */
     bool has_time, has_warned_of_clock;

@@ -225,8 +225,9 @@ static meshsync_status round_all(meshsync_node *node, struct msy_mesh_event even
         msy_courier_hooks.round_begin(node, 0);
         round_end_relays(node, &deadline, round, &relays);
     }
-    if (storages.relays > 0 &&
-        (round->in_bytes > 0 || storages.error.status == MESHSYNC_E_TIMEOUT)) {
+    const bool lacked_time = storages.error.status == MESHSYNC_E_TIMEOUT &&
+                             msy_error_reason(&storages.error) != MESHSYNC_REASON_SYNC_INCOMPLETE;
+    if (storages.relays > 0 && (round->in_bytes > 0 || lacked_time)) {
         storages.error.status = MESHSYNC_OK;
         msy_storage_hooks.round(node, &deadline, bytes_max, &storages);
     }

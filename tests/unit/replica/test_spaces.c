@@ -117,7 +117,7 @@ static void test_joining(void **state)
 
     struct msy_ticket bad = ticket;
     bad.expires_ms = kit.now_ms - 1;
-    refused(join(&kit, &bad, msy_bytes("", 0)), MESHSYNC_E_INVALID, "has expired");
+    refused(join(&kit, &bad, msy_bytes("", 0)), MESHSYNC_E_INVALID, "check the clock");
     bad.expires_ms = kit.now_ms + 60000;
     memset(bad.name, 0, sizeof bad.name);
     refused(join(&kit, &bad, msy_bytes("", 0)), MESHSYNC_E_INVALID, "a space's name");
