@@ -3,6 +3,7 @@
 #include "files/references.h"
 
 #include <meshsync/version.h>
+#include <stdio.h>
 
 #include "base/interrupt.h"
 #include "base/path_encoding.h"
@@ -73,6 +74,19 @@ meshsync_status msy_references_next(struct msy_view *view, const meshsync_entry 
         }
     }
     return MESHSYNC_E_END;
+}
+
+void msy_references_show(const struct msy_cstore_place *place, char *out, size_t size)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    char raw[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
+    meshsync_bytes path = place->path, key = msy_key_name("");
+    if (path.len <= sizeof scratch) {
+        (void)msy_path_next(&path, scratch, &key);
+    }
+    (void)snprintf(raw, sizeof raw, "%.*s/%.*s", (int)place->collection.len,
+                   (const char *)place->collection.data, (int)key.len, (const char *)key.data);
+    msy_text_escape(raw, out, size);
 }
 
 /* Records the entry's key, and returns true if the scan can continue there without repeating more

@@ -25,6 +25,9 @@ bool msy_references_decode(const meshsync_value *value, struct msy_reference *re
 meshsync_status msy_references_next(struct msy_view *view, const meshsync_entry *entry,
                                     uint32_t *index, struct msy_reference *reference);
 
+/* Writes "COLLECTION/KEY" for a message, escaped and cut to `size`. */
+void msy_references_show(const struct msy_cstore_place *place, char *out, size_t size);
+
 /* A scan of all registers and maps, which can continue in another snapshot. Starts zeroed. */
 struct msy_reference_scan {
     char finished[MESHSYNC_NAME_BYTES_MAX + 1]; /* The last collection that is done. */

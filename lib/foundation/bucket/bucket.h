@@ -30,6 +30,7 @@
 #include <stdint.h>
 
 #include "base/alloc.h"
+#include "bucket/archived.h"
 
 enum { BUCKET_CALLS_MAX = 8 }; /* Calls that run at once. Further ones wait for their turn. */
 /* How long a transfer waits for a server that throttles. It outlasts a minute of throttling even
@@ -85,9 +86,7 @@ bool msy_bucket_clock_offset(const meshsync_cold_tier *backend, int64_t *offset_
 /* Gets the time at which a bucket received an object, or 0 if its server does not say. */
 meshsync_status msy_bucket_modified(const meshsync_cold_tier *backend, const char *name,
                                     uint64_t *unix_ms, meshsync_error *error);
-/* Added to the size of an object whose storage class allows no direct reads. */
-#define MSY_BUCKET_ARCHIVED (UINT64_C(1) << 63)
-/* Lists the objects of any backend. A bucket marks those that are archived. */
+/* Lists the objects of any backend. A bucket adds MSY_BUCKET_ARCHIVED to those that are. */
 meshsync_status msy_bucket_list_marked(const meshsync_cold_tier *backend, const char *prefix,
                                        meshsync_cold_listed_fn visit, void *user,
                                        meshsync_error *error);

@@ -8,6 +8,7 @@
 #ifndef MSY_BUCKET_PROTOCOL_H
 #define MSY_BUCKET_PROTOCOL_H
 
+#include "bucket/archived.h"
 #include "bucket/url.h"
 
 enum {
@@ -65,8 +66,7 @@ bool msy_bucket_request_read(const void *message, size_t len, struct bucket_requ
 bool msy_bucket_reply_read(const void *message, size_t len, const struct bucket_request *request,
                            struct bucket_reply *reply);
 
-#define BUCKET_ENTRY_ARCHIVED (UINT64_C(1) << 63)
-/* An entry of a page is the object's size as a native uint64_t, with BUCKET_ENTRY_ARCHIVED for an
+/* An entry of a page is the object's size as a native uint64_t, with MSY_BUCKET_ARCHIVED for an
  * archived object, and its terminated key. This returns the key of the entry at *at and advances,
  * or returns NULL if the entry is malformed. */
 const char *msy_bucket_entry_read(const char *page, size_t len, size_t *at, uint64_t *size);

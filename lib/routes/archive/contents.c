@@ -4,10 +4,10 @@
 
 #include <stdio.h>
 
-#include "base/path_encoding.h"
 #include "files/base_chunks.h"
 #include "files/files.h"
 #include "files/policy.h"
+#include "files/references.h"
 #include "files/tag_risks.h"
 #include "files/worker.h"
 #include "wire/content_codec.h"
@@ -361,30 +361,15 @@ static meshsync_status archive_prepare(struct msy_files_archive *archive)
 
 enum { ARCHIVE_NAME_BYTES = 96 };
 
-/* Gets "COLLECTION/KEY" and a suffix, escaped. */
-static void archive_name(const struct msy_cstore_place *place, const char *suffix,
-                         char name[ARCHIVE_NAME_BYTES])
-{
-    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
-    char raw[ARCHIVE_NAME_BYTES];
-    meshsync_bytes path = place->path;
-    meshsync_bytes key = msy_key_name("");
-    if (path.len <= sizeof scratch) {
-        (void)msy_path_next(&path, scratch, &key);
-    }
-    (void)snprintf(raw, sizeof raw, "%.*s/%.*s%s", (int)place->collection.len,
-                   (const char *)place->collection.data, (int)key.len, (const char *)key.data,
-                   suffix);
-    msy_text_escape(raw, name, ARCHIVE_NAME_BYTES);
-}
-
 void msy_files_archive_add_changed(struct msy_files_archive *archive,
                                    const struct msy_cstore_place *place)
 {
-    char name[ARCHIVE_NAME_BYTES] = "* (changed in its folder)";
+    static const char suffix[] = " (changed in its folder)";
+    char name[ARCHIVE_NAME_BYTES] = "*";
     if (place != NULL) {
-        archive_name(place, " (changed in its folder)", name);
+        msy_references_show(place, name, sizeof name - strlen(suffix));
     }
+    memcpy(name + strlen(name), suffix, sizeof suffix);
     archive_add_gap(archive, archive->space, name);
 }
 
@@ -413,7 +398,7 @@ meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
 {
     char file[ARCHIVE_NAME_BYTES];
     char name[ARCHIVE_NAME_BYTES + MESHSYNC_NAME_BYTES_MAX + 1];
-    archive_name(place, "", file);
+    msy_references_show(place, file, sizeof file);
     (void)snprintf(name, sizeof name, "%s/%s", archive->space->name, file);
     if (archive->fetch_failure.status != MESHSYNC_OK) {
         return msy_fail_because(&archive->call.error, MESHSYNC_E_NOT_FOUND,

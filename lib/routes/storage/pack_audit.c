@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/path_encoding.h"
 #include "files/all_references.h"
 #include "files/references.h"
 #include "files/spaces.h"
@@ -170,20 +169,6 @@ static meshsync_status audit_read(struct audit *audit)
 
 /* ---- Naming ---- */
 
-static void audit_show(const struct msy_cstore_place *place, char out[AUDIT_FILE_BYTES])
-{
-    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
-    char text[2 * AUDIT_FILE_BYTES];
-    meshsync_bytes path = place->path;
-    meshsync_bytes key = msy_key_name("");
-    if (path.len <= sizeof scratch) {
-        (void)msy_path_next(&path, scratch, &key);
-    }
-    (void)snprintf(text, sizeof text, "%.*s/%.*s", (int)place->collection.len,
-                   (const char *)place->collection.data, (int)key.len, (const char *)key.data);
-    msy_text_escape(text, out, AUDIT_FILE_BYTES);
-}
-
 static meshsync_status audit_name(struct audit *audit, const struct msy_cstore_place *place,
                                   const struct msy_content_root *root)
 {
@@ -199,7 +184,7 @@ static meshsync_status audit_name(struct audit *audit, const struct msy_cstore_p
     struct audit_file *file = &audit->files[want->tag - 1];
     const size_t len = strlen(file->versions);
     if (file->last_version == 0) {
-        audit_show(place, file->name);
+        msy_references_show(place, file->name, sizeof file->name);
     }
     if (file->last_version == audit->version_number) {
         return MESHSYNC_OK;

@@ -2,13 +2,12 @@
 /* The tagger's half of the protocol with a prune: after its envelope, it looks for the markers and
  * the snapshot of a prune that has not seen that envelope. */
 #include "storage/pack_tags.h"
-#include "storage/pack_damage.h"
 
 #include <stdio.h>
 
 #include "base/internal_collections.h"
-#include "base/path_encoding.h"
 #include "files/references.h"
+#include "storage/pack_damage.h"
 #include "storage/packs.h"
 #include "storage/state.h"
 
@@ -140,14 +139,7 @@ static meshsync_status promise_visit(void *user, struct msy_view *view,
             continue;
         }
         struct promise_file file = {.root = reference.root};
-        uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
-        char raw[2 * sizeof file.shown];
-        meshsync_bytes path = place->path, key = msy_key_name("");
-        if (path.len <= sizeof scratch) {
-            (void)msy_path_next(&path, scratch, &key);
-        }
-        (void)snprintf(raw, sizeof raw, "%.*s", (int)key.len, (const char *)key.data);
-        msy_text_escape(raw, file.shown, sizeof file.shown);
+        msy_references_show(place, file.shown, sizeof file.shown);
         status = msy_buf_append(&check->absent, &file, sizeof file);
     }
     return msy_files_ended(status);

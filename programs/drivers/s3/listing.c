@@ -15,7 +15,7 @@ meshsync_status s3_reply_entry(struct s3_client *client, const char *key, int64_
         return MESHSYNC_OK;
     }
     char *out = client->memory + client->reply.len;
-    const uint64_t marked = (uint64_t)size | (is_archived ? BUCKET_ENTRY_ARCHIVED : 0);
+    const uint64_t marked = (uint64_t)size | (is_archived ? MSY_BUCKET_ARCHIVED : 0);
     memcpy(out, &marked, sizeof marked);
     memcpy(out + sizeof size, key, strlen(key) + 1);
     client->reply.len += sizeof size + strlen(key) + 1;
