@@ -90,7 +90,8 @@ def hand_over(checks, place):
     for user in (ben, cy):
         user.must("clone", ticket)
     founder = ada.must("id").out.strip()
-    ben.must("access", "recover", "d", founder, data=key)
+    checks.that("cannot be revoked" in ben.must("access", "recover", "d", founder, data=key).err,
+                "a hand-over says what a copy of the key can do")
     ada.make({"late": b"late"})
     checks.that(ada.run("push", "d").code > 0, "the founder cannot push")
     later = {"later": noise(1, 300_000)}
@@ -102,7 +103,11 @@ def hand_over(checks, place):
     job.pulls(later)
     cy.pulls(later, "--at", "main")
     cy.pulls({"a": noise(0, 300_000)}, "--at", "old")
-    ben.must("access", "revoke", "d", cy.must("id").out.strip())
+    checks.that("kept a" not in ben.must("access", "revoke", "d", cy.must("id").out.strip()).err,
+                "a member has not seen the key")
+    ben.must("access", "grant", "d", founder, "reader")
+    checks.that("cannot be revoked" in ben.must("access", "revoke", "d", founder).err,
+                "the founder has")
 
 
 def release_0_5(checks, place):

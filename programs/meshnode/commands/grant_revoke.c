@@ -146,6 +146,30 @@ static void grant_warn_of_keys(struct cli_context *ctx, meshsync_space *space, c
     }
 }
 
+/* The space's id fixes its recovery key, so no revocation ends the power of a copy. The founder has
+ * seen that key, and so has a device that it has given the founder's rank. */
+static void grant_warn_of_recovery_key(struct cli_context *ctx, meshsync_space *space,
+                                       const uint8_t *revoked, bool used_key)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_access other = {.size = sizeof other};
+    bool has_key = used_key;
+    if (!used_key && (meshsync_space_get_info(space, &info, NULL) != MESHSYNC_OK ||
+                      (memcmp(info.founder, revoked, sizeof info.founder) != 0 &&
+                       !grant_succeeds(space, revoked, info.founder)))) {
+        return;
+    }
+    while (!has_key && meshsync_access_next(space, &other, NULL) == MESHSYNC_OK) {
+        has_key = other.reason == MESHSYNC_ACCESS_RECOVERY;
+    }
+    if (has_key) {
+        cli_warn(ctx,
+                 "the recovery key cannot be revoked: anyone who has kept a copy can return, and "
+                 "can read all that a storage gets later; to end that, move the data to a new "
+                 "space");
+    }
+}
+
 int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
 {
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
@@ -403,6 +427,7 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
     }
     for (size_t i = 0; i < given.count && code == CLI_EXIT_DONE && !dry; i++) {
         grant_warn_of_keys(ctx, space, given.items[i].device, NULL);
+        grant_warn_of_recovery_key(ctx, space, given.items[i].device, false);
     }
     if (code == CLI_EXIT_DONE) {
         code = open_tickets_report(ctx, space, &tickets, &removed);
@@ -458,6 +483,7 @@ static int grant_report_replacement(struct cli_context *ctx, meshsync_space *spa
         return code;
     }
     grant_warn_of_keys(ctx, space, old, device);
+    grant_warn_of_recovery_key(ctx, space, old, ctx->command->handler == cmd_access_recover);
     meshsync_status status = grant_explain(space, old, &access, &error);
     code = status == MESHSYNC_OK ? open_tickets_report(ctx, space, tickets, &removed)
                                  : cli_error(ctx, status, &error);
