@@ -13,13 +13,17 @@ static void seal_derive(const struct msy_storage *storage, const struct msy_know
                    msy_bytes(storage->space->id, sizeof storage->space->id));
 }
 
-/* Tickets expire daily, and sealing for them would lock release 0.5 out of every storage. */
-static bool seal_is_needed(const struct msy_audience *audience)
+/* Tickets expire daily, so sealing for them would lock release 0.5 out of every storage. It cannot
+ * read a space of version 4 anyway. */
+static bool seal_is_needed(const struct msy_storage_state *state)
 {
+    const struct msy_audience *audience = &state->audience;
+    const bool counts_tickets = state->view.version >= 4;
     const struct msy_party *parties = (const void *)audience->parties.data;
     bool is_needed = false;
     for (size_t i = 0; i < audience->parties.len / sizeof *parties; i++) {
-        is_needed = is_needed || (parties[i].is_excluded && !parties[i].is_ticket);
+        is_needed =
+            is_needed || (parties[i].is_excluded && (counts_tickets || !parties[i].is_ticket));
     }
     return is_needed;
 }
@@ -55,7 +59,7 @@ meshsync_status msy_keys_seal(const struct msy_storage *storage,
                               const struct msy_key_manifest *manifest, struct msy_buf *out)
 {
     MSY_ASSERT(storage->write_key != NULL);
-    if (!seal_is_needed(&storage->state->audience)) {
+    if (!seal_is_needed(storage->state)) {
         return msy_key_manifest_write(manifest, out);
     }
     struct msy_buf recipients, note;

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Hides the manifests of key objects from revoked devices, which keep the discovery secret. */
+/* Hides the manifests of key objects from revoked devices and closed tickets, which keep the
+ * discovery secret. */
 #ifndef MSY_STORAGE_KEY_SEAL_H
 #define MSY_STORAGE_KEY_SEAL_H
 
 #include "storage/state.h"
 
-/* Encodes a manifest for a key object. If the space has a former member, that is sealed with the
+/* Encodes a manifest for a key object. If the space has such a party, that is sealed with the
  * session's write key. */
 meshsync_status msy_keys_seal(const struct msy_storage *storage,
                               const struct msy_key_manifest *manifest, struct msy_buf *out);

@@ -308,6 +308,20 @@ static void a_revoked_device_opens_no_later_manifest(void **state)
     assert_int_equal(team.count, settled);
 }
 
+static void a_closed_ticket_opens_no_later_manifest(void **state)
+{
+    size_t naming_member = 0;
+    (void)state;
+    JOIN(2, team.ticket);
+    close_a_ticket();
+    const size_t first = team.count;
+    PUBLISH(1, "after");
+    SYNC(0);
+    SYNC(2);
+    assert_true(has(2, "after") && shelf_last("keys/") >= team.objects + first);
+    assert_true(count_open_manifests(first, &naming_member) == 0 && naming_member == 0);
+}
+
 #define TEAM_TEST(name) cmocka_unit_test_setup_teardown(name, team_setup, team_teardown)
 
 int main(void)
@@ -316,6 +330,7 @@ int main(void)
         TEAM_TEST(a_closed_ticket_cannot_become_a_device),
         TEAM_TEST(revoking_a_late_guest_confirms_none_of_its_keys),
         TEAM_TEST(a_revoked_device_opens_no_later_manifest),
+        TEAM_TEST(a_closed_ticket_opens_no_later_manifest),
         TEAM_TEST(members_keep_their_access_across_rotations),
         TEAM_TEST(an_excluded_erasure_does_not_stand_in_for_the_next),
         TEAM_TEST(a_reader_awaits_the_last_search_of_the_packs),
