@@ -4,7 +4,9 @@ computed. Every request goes to loopback, and names under .invalid go to a proxy
 
 import calendar
 import email.utils
+import glob
 import json
+import os
 import subprocess
 import time
 
@@ -165,6 +167,12 @@ def routes(case):
     round_trip(case.client(f"?endpoint={tls.endpoint}", AWS_CA_BUNDLE=certificate[0],
                            https_proxy=tunnel.endpoint, no_proxy=None, NO_PROXY=None), "tls")
     case.equal(tunnel.requests, [], "loopback needs no proxy")
+    faketime = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0]
+    for offset in "-1y", "+1y":
+        clock = {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {faketime}",
+                 "FAKETIME": offset, "DONT_FAKE_MONOTONIC": "1"}
+        case.fails("IO", "this machine's clock", case.client(
+            f"?endpoint={tls.endpoint}", AWS_CA_BUNDLE=certificate[0], **clock).list)
     round_trip(case.client("?endpoint=https://s3.invalid", AWS_CA_BUNDLE=certificate[0],
                            https_proxy=tunnel.endpoint), "tunnel")
     round_trip(case.client("?endpoint=http://s3.invalid", http_proxy=case.proxy.endpoint), "proxy")

@@ -56,6 +56,15 @@ meshsync_status s3_unusable(struct s3_client *client, const char *problem)
                     client->address.host.data, problem);
 }
 
+/* A wrong clock fails the handshake, before any reply can show the server's time. */
+static bool verdict_is_out_of_date(const struct s3_client *client)
+{
+    enum { NOT_YET_VALID = 9, HAS_EXPIRED = 10 }; /* OpenSSL's X509_V_ERR_CERT_ codes. */
+    long why = 0;
+    (void)curl_easy_getinfo(client->curl, CURLINFO_SSL_VERIFYRESULT, &why);
+    return why == NOT_YET_VALID || why == HAS_EXPIRED;
+}
+
 static meshsync_status verdict_of_transport(struct s3_client *client)
 {
     meshsync_error *error = &client->reply.error;
@@ -75,6 +84,12 @@ static meshsync_status verdict_of_transport(struct s3_client *client)
                         "the proxy refused a connection to %.80s with HTTP %ld; check https_proxy "
                         "and no_proxy",
                         host, tunnel);
+    }
+    if (result == CURLE_PEER_FAILED_VERIFICATION && verdict_is_out_of_date(client)) {
+        return msy_fail(error, MESHSYNC_E_IO,
+                        "cannot trust %.60s, whose certificate is not valid at this machine's "
+                        "time; correct this machine's clock, or renew the certificate",
+                        host);
     }
     if (result == CURLE_PEER_FAILED_VERIFICATION || result == CURLE_SSL_CACERT_BADFILE) {
         return msy_fail(error, MESHSYNC_E_IO,
