@@ -248,6 +248,68 @@ def restored_backup(checks, bucket):
     checks.that(pull_again(ada).code == 0 and ada.tree("d").keys() == {"kept"}, "the rest stays")
 
 
+def keys_and_log(checks, bucket):
+    """Without its keys or its log, a storage with all packs serves no job."""
+    ada, _, _ = pushed(bucket, {"a": noise(9000)})
+    before = set(bucket.names("keys/"))
+    key = re.search(r"msk1\S+", ada.must("share", "d", "--read-key", "jobs").out)[0]
+    for name in set(bucket.names("keys/")) - before:
+        del bucket.objects[name]
+    for number, prefix in enumerate((None, "keys/", "log/")):
+        job = bucket.machine(f"job{number}")
+        bucket.archived.update(bucket.names(prefix) if prefix else ())
+        answer = job.run("clone", key, "d")
+        checks.that(answer.code > 0 and ("archived" if prefix else "no key") in answer.err,
+                    f"{prefix}: a job names the cause", answer)
+        checks.that(ada.run("content", "verify", "d").code > 0, f"{prefix}: a verification fails")
+        ada.must("log", "d")
+        checks.that(prefix == "log/" or is_sick(ada), f"{prefix}: doctor knows after a later read")
+        if prefix:  # The push must notice this by itself.
+            ada.must("push", "d")
+            bucket.archived.update(bucket.names(prefix))
+        ada.must("push", "d")
+        job.must("clone", key, "d")
+        ada.must("content", "verify", "d")
+        checks.that(job.tree("d") == ada.tree("d") and not is_sick(ada), f"{prefix}: repaired")
+
+
+def archived_news(checks, bucket):
+    """A repair must not delete changes that a restore of the archived objects brings back."""
+    ada, bob, ticket = pushed(bucket, {"a": noise(9000)})
+    bob.must("clone", ticket, "d")
+    ada.must("pull", "d")
+    before = set(bucket.objects)
+    bob.write("d/a", noise(9000))
+    bob.must("push", "d")
+    bucket.archived = set(bucket.names("log/")) - before
+    checks.that("archived" in ada.run("storage", "repair", "d").err
+                and bucket.archived <= bucket.objects.keys(), "an unread envelope stays")
+
+
+def other_versions(checks, bucket):
+    """A push saves what it can of earlier versions, and says what a job cannot pull."""
+    ada, job, _ = pushed(bucket, files := {"old": noise(300000)})
+    key = re.search(r"msk1\S+", ada.must("share", "d", "--read-key", "jobs").out)[0]
+    ada.must("push", "d", "--tag", "v1")
+    (pack,) = bucket.names("packs/")
+    ada.write("d/old", noise(9000))
+    ada.must("push", "d")
+    flip(bucket, pack, 99999)
+    checks.that(job.run("clone", key, "d", "--at", "v1").code > 0, "a job reports the pack")
+    flip(bucket, pack, 99999)  # Only the report remains.
+    checks.that("other versions" not in ada.must("push", "d").err and not is_sick(ada), "saved")
+    del bucket.objects[pack]
+    job.must("clone", key, "d", "--at", "v1")
+    checks.that(job.tree("d") == files, "the push has copied the readable file")
+    del bucket.objects[max(bucket.names("packs/"), key=lambda name: len(bucket.objects[name]))]
+    answer = ada.must("push", "d")
+    checks.that("other versions cannot be pulled" in answer.err and "v1" in answer.err
+                and is_sick(ada), "a deleted pack is noticed", answer)
+    ada.must("tag", "d", "v1", "--delete")
+    ada.must("prune", "d", "--keep", "1", "--yes")
+    checks.that("other versions" not in ada.must("push", "d").err and not is_sick(ada), "given up")
+
+
 def damaged_node(checks, bucket):
     ada, bob, data = bucket.machine("ada"), bucket.machine("bob"), noise(9000)
     ada.write("d/a", data)
@@ -352,7 +414,8 @@ def any_space(checks, bucket):
 
 def test(checks):
     for case in (costs, resuming, damage, reporting, verifying, small_objects, syncing,
-                 restored_backup, damaged_node, removing, reinstating, revoking, any_space):
+                 restored_backup, keys_and_log, archived_news, other_versions, damaged_node,
+                 removing, reinstating, revoking, any_space):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("packs") as place, Bucket(place) as bucket:
                 case(checks, bucket)

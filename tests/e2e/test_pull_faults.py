@@ -134,6 +134,24 @@ def undelivered(ben):
     ben.checks.equal(ben.text("d.mesh"), pinned, "the undelivered version is not pinned")
 
 
+def lost_backlog(ben):
+    """An offline version keeps a file of its base, which the sharer then prunes."""
+    ada = User(ben.checks, ben.place, "sharer")
+    ada.push({"base": noise(1)})
+    ben.must("clone", ada.serve("d", "--write")[1])
+    ben.must("content", "clean", "d")
+    lost = ben.push({"base": noise(1), "new": noise(2)}, "--offline", "--detach")
+    ada.push({"other": noise(3)})
+    ada.must("prune", "d", "--keep", "1", "--yes")
+    ben.make({"later": noise(4)})
+    push = "push", "d", "--detach", "--timeout", "2s"
+    answer = ben.run(*push)
+    ben.checks.that(answer.code > 0 and f"{lost} --delete" in answer.err, "it is named", answer)
+    ben.add({"base": noise(1)})
+    ben.must(*push[:3], "--timeout", "5s")
+    ada.pulls({"base": noise(1), "new": noise(2)}, "--at", lost)
+
+
 def clone(ben):
     ada = User(ben.checks, ben.place, "sharer")
     ada.push(NEW)
@@ -170,7 +188,8 @@ def without_modes(ada):
 
 
 def test(checks):
-    for case in (pull, merge, push, undelivered, clone, edited_meanwhile, without_modes):
+    for case in (pull, merge, push, undelivered, lost_backlog, clone, edited_meanwhile,
+                 without_modes):
         if case.__name__ in sys.argv or not {*sys.argv[1:]} - {"--all"}:
             with Place("pull") as place:
                 case(User(checks, place, case.__name__))

@@ -199,9 +199,10 @@ def frees_the_node(checks, team):
         shutil.rmtree(team.disk)
     aside.rename(team.disk)
     shutil.rmtree(team.disk / "packs")
-    ada.must("push", "images", "--to", team.disk)
-    fails(checks, ada.run("content", "clean", "images", "--cache"), 0, "may lack them: 1")
+    fails(checks, ada.run("content", "clean", "images", "--cache"), 0, "may lack them: 5")
     checks.that(is_left_after_cleaning(team.first["val/0.jpg"]), "or if the storage has lost it")
+    ada.must("push", "images", "--to", team.disk)
+    ada.must("tag", "images", "first", "--check")  # The push has repaired the earlier version too.
     ada.share("images")
     checks.equal(ada.must("storage", "sync", "images").err, "", "a sync has nothing to warn of")
     checks.that(not is_left_after_cleaning(team.first["val/0.jpg"]), "an uploaded file goes")

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from outlook_file import fast_clock
 from read_keys import Owner, files
-from stepped_bucket import URL, Bucket
+from stepped_bucket import URL, Actor, Bucket
 from support import Place, main
 
 VECTORS = Path(__file__).resolve().parents[1] / "vectors"
@@ -161,11 +161,28 @@ def wrong_clocks(checks, place):
     checks.equal(tree(owner), files(7), "a revocation keeps what a fast clock had pushed")
 
 
+def early_warning(checks, place):
+    with Bucket(place) as bucket:
+        ada, guest = bucket.machine("ada"), bucket.machine("guest")
+        ada.write("d/a", "1")
+        ada.must("push", "d", "--to", URL)
+        guest.must("clone", ada.share("d", "--write"), "d")
+        set_clock(guest, "+1y")
+        guest.write("d/a", "2")
+        push = Actor(bucket, guest, "push", "d")
+        assert push.run(until="PUT ")
+        push.kill()
+        checks.that("ahead of the storage" in push.errors, "before any upload", push.errors)
+        notes = guest.must("push", "d").err
+        checks.that(notes.count("ahead of the storage") == 1 and "ticket had closed" not in notes,
+                    "the clock is named once, and closes no ticket", notes)
+
+
 def test(checks):
     if "--keep" in sys.argv:
         keep()
     for scenario in (*(partial(kept, path) for path in KEPT), rotated_and_restored,
-                     after_the_ticket_expired, wrong_clocks):
+                     after_the_ticket_expired, wrong_clocks, early_warning):
         with Place("storage") as place:
             scenario(checks, place)
 

@@ -186,8 +186,43 @@ def offline_tags(team):
     team.ada.must(*PRUNE)
     checks.that(dan.run("push", "d", "--detach").code != 0, "a tag whose files are nowhere")
     dan.must("tag", "d", team.tag, "--delete")
-    checks.that(team.old in dan.must("push", "d", "--detach").err, "a nameless version is noted")
-    checks.that(team.old not in dan.must("push", "d", "--detach").err, "but only once")
+    checks.that(team.old in dan.must("push", "d", "--detach").err, "a delivered version is noted")
+    dan.must("tag", "d", team.old, "--delete")
+
+    for is_given_up in False, True:
+        team.begin_old()
+        dan.write("d/labels", "edited")
+        lost = dan.must("push", "d", "--offline", "--detach", "--json").one()["version"]
+        pin, files = dan.text("d.mesh"), dan.tree("d")
+        team.fill(dan, "other")
+        team.ada.must(*PRUNE)
+        for _ in range(2):
+            answer = dan.run(*push)
+            checks.that(answer.code > 0 and f"tag PATH {lost} --delete" in answer.err
+                        and "held by" not in answer.err, "an offline version is lost", answer)
+        checks.that("storage is damaged" in dan.run("doctor").out, "doctor knows")
+        if is_given_up:
+            dan.must("tag", "d", lost, "--delete")
+        else:
+            dan.write("d/weights", files["weights"])
+        checks.that("cannot be" not in dan.must(*push).err, "both remedies work")
+        checks.that("storage is damaged" not in dan.run("doctor").out, "and end the finding")
+        if not is_given_up:
+            team.job.write("d.mesh", pin)
+            team.read(team.job, {lost: files}, "the repaired version")
+
+
+def unrenewed_tags(team):
+    """A tag of release 0.5 that meets a prune leaves a name whose version has lost its own tag."""
+    for words in ("push", "d"), ("pull", "d"), PRUNE:
+        team.begin_old()
+        team.tagger().run()
+        team.dan.must("tag", "d", team.old, "--delete")
+        answer = team.job.run("pull", "d", "--at", team.tag, "--force")
+        team.checks.that("a prune has overtaken" in answer.err, "a job names the cause", answer)
+        team.ada.must(*words)
+        team.read_old(f"a {words[0]} restores a named version")
+        team.read(team.job, {team.old: team.old_files}, "also for its pins")
 
 
 def tag_at_every_request(team):
@@ -242,7 +277,7 @@ def test(checks):
     with Place("races") as place, Bucket(place) as bucket:
         team = Team(checks, bucket)
         for scene in ((tag_at_every_request, every_request) if "--all" in sys.argv
-                      else (known_races, tag_races, offline_tags)):
+                      else (known_races, tag_races, offline_tags, unrenewed_tags)):
             scene(team)
         for seed in range(*map(int, sys.argv[-2:])) if "--seeds" in sys.argv else range(3):
             mixed(team, seed)

@@ -7,6 +7,7 @@
 #include "base/dynamic_array.h"
 #include "workcopy/remote.h"
 #include "workcopy/report.h"
+#include "workcopy/revive.h"
 #include "workcopy/session.h"
 #include "workcopy/storage.h"
 
@@ -238,6 +239,9 @@ static meshsync_status history_delete(const struct history *history)
     }
     if (status == MESHSYNC_OK) {
         msy_wc_announce(call);
+        status = msy_wc_revive(call);
+    }
+    if (status == MESHSYNC_OK) {
         status = meshsync_content_clean(call->space, &options, &freed, call->error);
     }
     call->report->bytes = freed.bytes;
@@ -259,11 +263,12 @@ static meshsync_status history_run(struct msy_wc_call *call, const void *argumen
     if (status == MESHSYNC_OK && request->prunes) {
         status = call->storage.packs != NULL ? MESHSYNC_OK : msy_wc_storage_fail(call);
     }
+    const bool deletes = request->prunes && !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_DRY_RUN);
+    status = status == MESHSYNC_OK && deletes ? msy_wc_revive(call) : status;
     status = status == MESHSYNC_OK ? history_read(history) : status;
     if (status == MESHSYNC_OK && call->node != NULL && msy_wc_may_be_behind(call)) {
         msy_wc_note(call, "no other machine was reached, so newer versions may exist");
     }
-    const bool deletes = request->prunes && !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_DRY_RUN);
     if (status == MESHSYNC_OK && request->prunes) {
         status = history_select(history, request->keep);
         status = status == MESHSYNC_OK && deletes ? history_delete(history) : status;

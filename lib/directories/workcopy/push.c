@@ -20,6 +20,7 @@
 #include "workcopy/recovery_file.h"
 #include "workcopy/remote.h"
 #include "workcopy/report.h"
+#include "workcopy/revive.h"
 #include "workcopy/session.h"
 #include "workcopy/storage.h"
 
@@ -145,7 +146,7 @@ static meshsync_status push_open(struct msy_wc_call *call)
     if (status == MESHSYNC_OK && (status = msy_wc_storage_check_latest(call)) != MESHSYNC_OK) {
         msy_wc_note(call, "nothing was pushed; --offline records a version for a later push");
     }
-    return status;
+    return status == MESHSYNC_OK ? msy_wc_revive(call) : status;
 }
 
 static meshsync_status push_save_record(struct msy_wc_call *call)
@@ -533,11 +534,14 @@ static meshsync_status push_record(struct msy_wc_push *push)
     status = status == MESHSYNC_OK ? msy_wc_push_commit(push) : status;
     if (status == MESHSYNC_OK) {
         const int mark = openat(call->record.dir_fd, MSY_WC_UNDELIVERED_NAME,
-                                O_RDONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666);
+                                O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666);
+        const int failure =
+            mark >= 0 ? msy_fs_write(mark, msy_bytes(ref->name, MSY_WC_ID_BYTES)) : errno;
         msy_fs_close(mark);
         call->record.state.pushing = *ref;
-        status = mark >= 0 ? push_save_record(call)
-                           : msy_fs_fail(call->shown, errno, "recording the push", call->error);
+        status = failure == 0
+                     ? push_save_record(call)
+                     : msy_fs_fail(call->shown, failure, "recording the push", call->error);
     }
     status = status == MESHSYNC_OK ? msy_wc_push_publish(push) : status;
     call->report->created = status == MESHSYNC_OK;

@@ -8,6 +8,7 @@
 #include <meshsync/space_relay.h>
 
 #include "api/check_arguments.h"
+#include "fs/fs.h"
 #include "fs/kernel.h"
 #include "net/net.h"
 #include "node/node_status.h"
@@ -18,7 +19,8 @@
 
 enum {
     REMOTE_POLL_MS = 10,
-    REMOTE_HANDOVER_MS = 2000, /* Without progress. */
+    REMOTE_BACKLOG_BYTES_MAX = 1 << 26, /* The ids of three million versions. */
+    REMOTE_HANDOVER_MS = 2000,          /* Without progress. */
     REMOTE_SLICE_MS = 100,
     REMOTE_DIAL_MS = 4000,   /* For an address that neither accepts nor refuses. */
     REMOTE_FURTHER_MS = 500, /* For further members, once one has answered. */
@@ -399,6 +401,15 @@ static bool remote_has_contents(const struct msy_wc_call *call)
     return has;
 }
 
+static meshsync_content_options remote_options(struct msy_wc_call *call, const char *collection)
+{
+    return (meshsync_content_options){.size = sizeof(meshsync_content_options),
+                                      .progress = msy_wc_forward_progress,
+                                      .user = call,
+                                      .stall_ms = call->options.timeout_ms,
+                                      .collection = collection};
+}
+
 /* Only a hand-over leaves a record that a member has the files, which a later leave relies on. The
  * version is delivered even if the member declines it. */
 static meshsync_status remote_await_handover(struct msy_wc_call *call)
@@ -423,37 +434,84 @@ static meshsync_status remote_await_handover(struct msy_wc_call *call)
     return status;
 }
 
-static meshsync_status remote_await_member(struct msy_wc_call *call,
-                                           const struct msy_wc_delivery *delivery)
+static meshsync_status remote_await_files(struct msy_wc_call *call,
+                                          const struct msy_wc_delivery *delivery,
+                                          const struct msy_wc_version *version)
 {
-    meshsync_content_options options = {.size = sizeof options,
-                                        .progress = msy_wc_forward_progress,
-                                        .user = call,
-                                        .stall_ms = call->options.timeout_ms,
-                                        .collection = MSY_WC_FILES};
+    const meshsync_content_options options = remote_options(call, MSY_WC_FILES);
     meshsync_token token;
-    meshsync_status status = remote_await_changes(call);
-    if (status == MESHSYNC_OK && !delivery->is_required && remote_has_contents(call) &&
-        !remote_has_keeper(call)) {
-        return MESHSYNC_E_TIMEOUT;
-    }
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
     const meshsync_token *at =
-        meshsync_token_parse(delivery->version->token, &token, NULL) == MESHSYNC_OK ? &token : NULL;
-    status = meshsync_content_wait(call->space, at, 1, &options, call->error);
+        meshsync_token_parse(version->token, &token, NULL) == MESHSYNC_OK ? &token : NULL;
+    meshsync_status status = meshsync_content_wait(call->space, at, 1, &options, call->error);
     /* A prune or a restore may have taken bytes from the member that only the working copy has. */
     if (status == MESHSYNC_E_TIMEOUT && !msy_wc_is_keeper(call) && remote_has_keeper(call) &&
         (status = delivery->restock(delivery->user)) == MESHSYNC_OK) {
         msy_wc_phase(call, MESHSYNC_WORKCOPY_SENDING);
         status = meshsync_content_wait(call->space, at, 1, &options, call->error);
     }
-    options.collection = NULL; /* This wait covers all tags, so its cost grows with them. */
+    return status;
+}
+
+/* Returns E_STATE if the member stays without files of a version that this clone has yet to
+ * deliver. Other incomplete versions are not this push's to deliver. */
+static meshsync_status remote_await_backlog(struct msy_wc_call *call,
+                                            const struct msy_wc_delivery *delivery)
+{
+    struct msy_wc_version *version = msy_new(call->alloc, sizeof *version);
+    struct msy_buf ids;
+    if (version == NULL) {
+        return msy_wc_no_memory(call);
+    }
+    msy_buf_init(&ids, call->alloc, REMOTE_BACKLOG_BYTES_MAX);
+    const int failure = msy_wc_read_file(call->record.dir_fd, MSY_WC_UNDELIVERED_NAME, &ids);
+    meshsync_status status =
+        failure == 0 ? MESHSYNC_OK
+                     : msy_fs_fail(call->shown, failure, "reading its record", call->error);
+    for (size_t at = 0; at + MSY_WC_ID_BYTES <= ids.len && status == MESHSYNC_OK;
+         at += MSY_WC_ID_BYTES) {
+        ids.data[at + MSY_WC_ID_BYTES - 1] = 0;
+        status = msy_wc_version_get(call, (const char *)ids.data + at, version);
+        if (status == MESHSYNC_OK && !version->is_pruned) {
+            status = remote_await_files(call, delivery, version);
+        }
+        status = msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
+    }
+    if (status == MESHSYNC_E_TIMEOUT && remote_has_keeper(call)) {
+        status = msy_fail(call->error, MESHSYNC_E_STATE,
+                          "version %.21s cannot be pulled, because no other machine got all its "
+                          "files; put them back and push, or give it up with 'meshnode tag PATH "
+                          "%.21s --delete'",
+                          version->ref.name, version->ref.name);
+    }
+    msy_buf_fini(&ids);
+    msy_free(call->alloc, version, sizeof *version);
+    return status;
+}
+
+static meshsync_status remote_await_member(struct msy_wc_call *call,
+                                           const struct msy_wc_delivery *delivery)
+{
+    const meshsync_content_options all = remote_options(call, NULL);
+    meshsync_token token;
+    meshsync_status status = remote_await_changes(call);
+    if (status == MESHSYNC_OK && !delivery->is_required && remote_has_contents(call) &&
+        !remote_has_keeper(call)) {
+        return MESHSYNC_E_TIMEOUT;
+    }
+    status = status == MESHSYNC_OK ? remote_await_files(call, delivery, delivery->version) : status;
+    const meshsync_token *at =
+        meshsync_token_parse(delivery->version->token, &token, NULL) == MESHSYNC_OK ? &token : NULL;
+    /* This wait covers all tags, so its cost grows with them. */
     if (status == MESHSYNC_OK && delivery->has_backlog &&
-        meshsync_content_wait(call->space, at, 1, &options, call->error) != MESHSYNC_OK) {
-        msy_wc_note(call, "some files of earlier versions are on no other machine");
-        return remote_has_peer(call) ? msy_wc_tick(call) : call->error->status;
+        meshsync_content_wait(call->space, at, 1, &all, call->error) != MESHSYNC_OK) {
+        status = remote_has_peer(call) ? msy_wc_tick(call) : call->error->status;
+        if (status == MESHSYNC_OK && !msy_wc_is_keeper(call)) {
+            status = remote_await_backlog(call, delivery);
+        }
+        if (status != MESHSYNC_E_STATE) {
+            msy_wc_note(call, "some files of earlier versions may be on no other machine");
+        }
+        return status;
     }
     return status == MESHSYNC_OK ? remote_await_handover(call) : status;
 }
@@ -480,6 +538,15 @@ static meshsync_status remote_await_relay(struct msy_wc_call *call)
     return status;
 }
 
+static meshsync_status remote_note_unfinished(struct msy_wc_call *call,
+                                              const struct msy_wc_delivery *delivery,
+                                              meshsync_status status)
+{
+    msy_wc_note(call, "version %s is recorded here, but the pin is unchanged; push again to finish",
+                delivery->version->ref.name);
+    return status;
+}
+
 meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_delivery *delivery)
 {
     const char *holder = "the relay";
@@ -490,10 +557,7 @@ meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_del
         holder = "the storage";
         status = msy_wc_storage_deliver(call, delivery);
         if (status != MESHSYNC_OK) {
-            msy_wc_note(
-                call, "version %s is recorded here, but the pin is unchanged; push again to finish",
-                delivery->version->ref.name);
-            return status;
+            return remote_note_unfinished(call, delivery, status);
         }
         msy_wc_announce(call);
     } else if (call->is_online) {
@@ -501,6 +565,9 @@ meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_del
         if (status != MESHSYNC_OK && status != MESHSYNC_E_CANCELLED) {
             holder = "another machine";
             status = remote_await_member(call, delivery);
+            if (status == MESHSYNC_E_STATE) {
+                return remote_note_unfinished(call, delivery, status);
+            }
         }
     }
     call->report->copies = status == MESHSYNC_OK;

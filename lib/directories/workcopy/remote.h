@@ -14,7 +14,8 @@ meshsync_status msy_wc_sync(struct msy_wc_call *call);
 /* True if, after msy_wc_sync(), a later version may exist that this node lacks, and the call has
  * not accepted that by being offline. */
 bool msy_wc_may_be_behind(const struct msy_wc_call *call);
-/* An empty file in .meshwork/NAME, from the recording of a version until a delivery succeeds. */
+/* A file in .meshwork/NAME, from the recording of a version until a delivery succeeds. It has the
+ * terminated id of each such version. Release 0.5 left it empty. */
 #define MSY_WC_UNDELIVERED_NAME "undelivered"
 bool msy_wc_has_backlog(const struct msy_wc_call *call);
 

@@ -38,4 +38,7 @@ void msy_wc_note_heads(struct msy_wc_call *call, const struct msy_wc_heads *head
 /* Lists the heads, and returns E_CONFLICT with a message that names two of them. */
 meshsync_status msy_wc_refuse_heads(struct msy_wc_call *call, const struct msy_wc_heads *heads);
 
+/* A note that cannot wait for the end of the call is also logged under this name. */
+#define MSY_WC_LOG_COMPONENT "workcopy"
+
 #endif

@@ -11,6 +11,7 @@
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "secure/crypto.h"
+#include "storage/key_rules.h"
 #include "storage/pack_audit.h"
 #include "storage/pack_damage.h"
 #include "storage/pack_format.h"
@@ -20,6 +21,7 @@
 #include "storage/storage_time.h"
 #include "workcopy/manifest.h"
 #include "workcopy/report.h"
+#include "workcopy/revive.h"
 #include "workcopy/scan.h"
 
 #define STORAGE_STAMP_NAME "stored"
@@ -77,6 +79,12 @@ meshsync_status msy_wc_storage_read(struct msy_wc_call *call)
             status = msy_storage_read(storage->session, call->error);
         }
     }
+    meshsync_error warning;
+    if (storage->session != NULL && msy_storage_time_warns(storage->session, &warning)) {
+        /* The report comes too late to stop a long push, or one that is killed. */
+        msy_log_write(&space->node->log, MSY_LOG_WARN, MSY_WC_LOG_COMPONENT, "%s", warning.message);
+        msy_wc_note(call, "%s", warning.message);
+    }
     /* A visit may repair a damaged log, by uploading the changes that it has lost. */
     if (status == MESHSYNC_E_STORE_CORRUPT && storage->session != NULL) {
         status = msy_storage_visit(storage->session, call->error);
@@ -88,10 +96,6 @@ meshsync_status msy_wc_storage_read(struct msy_wc_call *call)
         return MESHSYNC_OK;
     }
     if (status == MESHSYNC_OK) {
-        meshsync_error warning;
-        if (msy_storage_time_warns(storage->session, &warning)) {
-            msy_wc_note(call, "%s", warning.message);
-        }
         call->has_synced = storage->is_read = true;
         status = msy_packs_new(storage->session, &storage->packs, call->error);
         if (status == MESHSYNC_OK) {
@@ -141,7 +145,8 @@ meshsync_status msy_wc_storage_announce(struct msy_wc_call *call)
         return MESHSYNC_OK;
     }
     /* The pull may be about to replace the last copy of a tagged file. */
-    meshsync_status status = storage_publish(call);
+    meshsync_status status = msy_wc_revive(call);
+    status = status == MESHSYNC_OK ? storage_publish(call) : status;
     status = status == MESHSYNC_OK ? storage_confirm_tags(call, NULL, &lack) : status;
     if (lack.status != MESHSYNC_OK) {
         msy_wc_note(call, "%s", lack.message);
@@ -420,21 +425,23 @@ meshsync_status msy_wc_storage_supply(struct msy_wc_call *call, const struct msy
     return status == MESHSYNC_OK && lacks ? storage_check_supplied(call, files) : status;
 }
 
-/* The version is whole now, but damage may also concern others, which do not fail its push. */
-static void storage_review(struct msy_wc_call *call)
+/* The version is whole now, but damage may also concern versions that were delivered earlier. Those
+ * that cannot be repaired do not fail this push: a team may have archived them on purpose. */
+static meshsync_status storage_repair_others(struct msy_wc_call *call)
 {
-    struct msy_packs *packs = call->storage.packs;
-    bool has_damage = false;
-    for (uint32_t i = 1; i < packs->packs.end && !has_damage; i++) {
-        has_damage = packs->packs.items[i].is_listed && !msy_pack_is_sound(&packs->packs.items[i]);
+    const meshsync_status status = /* Only a prepared session has listed the packs. */
+        call->storage.is_prepared ? msy_packs_repair(call->storage.packs) : MESHSYNC_OK;
+    if (status == MESHSYNC_E_CANCELLED) {
+        return status;
     }
-    /* Only a prepared session has listed the packs. A loss without damage is no news. */
-    if (call->storage.is_prepared &&
-        (has_damage || msy_packs_health_get(packs) != MSY_PACKS_WHOLE) &&
-        msy_packs_audit(packs) == MESHSYNC_E_STORE_CORRUPT && has_damage) {
-        msy_wc_note(call, "other versions may be incomplete: %s", call->error->message);
+    if (status == MESHSYNC_E_STORE_CORRUPT) {
+        msy_wc_note(call, "other versions cannot be pulled: %s; or else delete their tags",
+                    call->error->message);
+    } else if (status != MESHSYNC_OK) {
+        msy_wc_note(call, "other versions could not be checked: %s", call->error->message);
     }
     msy_error_clear(call->error);
+    return MESHSYNC_OK;
 }
 
 struct storage_restock {
@@ -517,17 +524,20 @@ static meshsync_status storage_merge(struct msy_wc_call *call)
     return status;
 }
 
+/* The session has judged the tickets by the storage's clock. */
 static void storage_note_guests(struct msy_wc_call *call)
 {
-    uint8_t device[MESHSYNC_NODE_ID_BYTES];
-    char hex[2 * sizeof device + 1];
-    for (uint32_t i = 0;
-         meshsync_storage_unconfirmed_at(call->space, i, device, NULL) == MESHSYNC_OK; i++) {
-        msy_hex_encode(hex, device, sizeof device);
-        msy_wc_note(call,
-                    "a device was first seen after its ticket had closed; it gets new versions "
-                    "once the path's owner runs 'meshnode storage confirm PATH %.16s'",
-                    hex);
+    const struct msy_buf *list = &call->storage.session->state->audience.parties;
+    const struct msy_party *parties = (const void *)list->data;
+    char hex[2 * sizeof parties->key + 1];
+    for (size_t i = 0; i < list->len / sizeof *parties; i++) {
+        if (msy_party_is_unconfirmed(&parties[i])) {
+            msy_hex_encode(hex, parties[i].key, sizeof parties[i].key);
+            msy_wc_note(call,
+                        "a device was first seen after its ticket had closed; it gets new versions "
+                        "once the path's owner runs 'meshnode storage confirm PATH %.16s'",
+                        hex);
+        }
     }
 }
 
@@ -558,14 +568,11 @@ meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
     if (status == MESHSYNC_OK && lack.status == MESHSYNC_E_STATE) {
         return msy_fail_from(call->error, lack.status, &lack, "%s", lack.message);
     }
-    if (lack.status == MESHSYNC_E_FORGOTTEN) {
-        msy_wc_note(call, "%s", lack.message);
-    }
+    status = status == MESHSYNC_OK ? storage_repair_others(call) : status;
     if (status == MESHSYNC_OK && msy_packs_uploaded_bytes(storage->packs) > 0) {
         status = storage_merge(call);
     }
     if (status == MESHSYNC_OK) {
-        storage_review(call);
         storage_note_guests(call);
     }
     return status;
@@ -581,7 +588,7 @@ static meshsync_status storage_compact(struct msy_wc_call *call)
     meshsync_compact_report report = {.size = sizeof report};
     meshsync_status status = meshsync_space_compact(call->space, NULL, &report, call->error);
     if (status == MESHSYNC_E_UNSUPPORTED) {
-        return MESHSYNC_OK;
+        return msy_storage_write(session, call->error); /* A version may have been revived. */
     }
     if (status == MESHSYNC_OK && (report.held_by == MESHSYNC_HELD_BY_ADMINISTRATOR ||
                                   report.held_by == MESHSYNC_HELD_BY_SIGNER)) {
@@ -594,7 +601,15 @@ static meshsync_status storage_compact(struct msy_wc_call *call)
                                                       session->state->ledger.envelopes.len >
                                                           sizeof(struct msy_known_envelope));
     session->state->wants_compaction = status == MESHSYNC_OK && replaces;
-    return status == MESHSYNC_OK ? storage_publish(call) : status;
+    status = status == MESHSYNC_OK ? storage_publish(call) : status;
+    status =
+        status == MESHSYNC_OK ? msy_wc_revive(call) : status; /* Publishing has read the log. */
+    return status == MESHSYNC_OK ? msy_storage_write(session, call->error) : status;
+}
+
+static meshsync_status storage_revive(void *call)
+{
+    return msy_wc_revive(call);
 }
 
 meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
@@ -602,11 +617,11 @@ meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
     const uint64_t grace_ms = call->options.grace_ms;
     struct msy_packs_pruned pruned = {.freed_bytes = 0};
     msy_wc_phase(call, MESHSYNC_WORKCOPY_SENDING);
+    const struct msy_packs_pruning pruning = {grace_ms == 0 ? MSY_PACKS_GRACE_MS : grace_ms - 1,
+                                              storage_revive, call};
     meshsync_status status = storage_publish(call);
-    if (status == MESHSYNC_OK) {
-        status = msy_packs_prune(call->storage.packs,
-                                 grace_ms == 0 ? MSY_PACKS_GRACE_MS : grace_ms - 1, &pruned);
-    }
+    status =
+        status == MESHSYNC_OK ? msy_packs_prune(call->storage.packs, &pruning, &pruned) : status;
     call->report->bytes += pruned.freed_bytes;
     status = status == MESHSYNC_OK ? storage_compact(call) : status;
     if (status == MESHSYNC_OK && pruned.wait_ms > 0) {

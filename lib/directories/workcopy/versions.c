@@ -210,6 +210,14 @@ meshsync_status msy_wc_version_resolve(struct msy_wc_call *call, const char *nam
                         "version %s of %s was pruned; its log lists the remaining versions", id,
                         call->shown);
     }
+    struct msy_wc_tag tag;
+    if (status == MESHSYNC_E_NOT_FOUND && id[0] == '\0' && strcmp(name, MSY_WC_MAIN) != 0 &&
+        msy_wc_tag_get(call, name, MSY_WC_EXACT, &tag) == MESHSYNC_OK) {
+        return msy_fail(call->error, status,
+                        "the tag \"%.64s\" of %s names no version; if a prune has overtaken it, "
+                        "push on the machine that made it, with this release or a later one",
+                        tag.name, call->shown);
+    }
     return status == MESHSYNC_E_NOT_FOUND ? versions_unknown(call, name) : status;
 }
 

@@ -11,6 +11,7 @@
 #include "storage/directory.h"
 #include "storage/evacuate.h"
 #include "storage/key_rules.h"
+#include "storage/key_supply.h"
 #include "storage/log_read.h"
 #include "storage/log_tags.h"
 #include "storage/marker.h"
@@ -398,12 +399,27 @@ static const uint8_t *api_unconfirmed(const struct msy_audience *audience, uint3
 {
     const struct msy_party *parties = (const void *)audience->parties.data;
     for (size_t i = 0; i < audience->parties.len / sizeof *parties; i++) {
-        if (!parties[i].is_confirmed && !parties[i].is_excluded && !parties[i].is_ticket &&
-            index-- == 0) {
+        if (msy_party_is_unconfirmed(&parties[i]) && index-- == 0) {
             return parties[i].key;
         }
     }
     return NULL;
+}
+
+/* Unsent changes may have added a recipient, whose keys the next visit uploads with them. */
+static meshsync_status api_describe_keys(struct msy_storage *storage, meshsync_storage_info *info)
+{
+    meshsync_error lack;
+    const meshsync_status status =
+        info->status == MESHSYNC_OK && info->unsent_changes == 0 && storage->may_write
+            ? msy_keys_check_supplied(storage, &lack)
+            : MESHSYNC_OK;
+    if (status != MESHSYNC_E_STORE_CORRUPT) {
+        return status;
+    }
+    info->status = status;
+    (void)snprintf(info->problem, sizeof info->problem, "%s", lack.message);
+    return MESHSYNC_OK;
 }
 
 static meshsync_status api_describe(struct msy_storage *storage, meshsync_storage_info *info,
@@ -437,10 +453,10 @@ static meshsync_status api_describe(struct msy_storage *storage, meshsync_storag
     status = status == MESHSYNC_OK ? msy_relay_view_open(&state->view, error) : status;
     if (status == MESHSYNC_OK) {
         msy_storage_describe_tags(storage, info);
+        status =
+            msy_relay_view_unsent(&state->view, &state->ledger.held.news, &info->unsent_changes);
     }
-    return status == MESHSYNC_OK ? msy_relay_view_unsent(&state->view, &state->ledger.held.news,
-                                                         &info->unsent_changes)
-                                 : status;
+    return status == MESHSYNC_OK ? api_describe_keys(storage, info) : status;
 }
 
 meshsync_status meshsync_storage_get(meshsync_space *space, meshsync_storage_info *info,

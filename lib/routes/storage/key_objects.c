@@ -2,6 +2,7 @@
 /* A key object is an envelope with keys, and a signed manifest of who gets them. */
 #include "storage/key_objects.h"
 
+#include "bucket/bucket.h"
 #include "secure/aead.h"
 #include "storage/backend.h"
 #include "storage/key_rules.h"
@@ -56,6 +57,12 @@ static const char *grant_name(const struct msy_known_grant *known, char name[GRA
     memcpy(name, "keys/", sizeof "keys/");
     msy_hex_encode(name + 5, known->id, sizeof known->id);
     return name;
+}
+
+/* The stored size keeps the mark of an archived object, which supplies nobody. */
+static size_t grant_size(const struct msy_known_grant *known)
+{
+    return (size_t)(msy_get_be64(known->bytes) & ~MSY_BUCKET_ARCHIVED);
 }
 
 static meshsync_status grant_remember(struct msy_buf *grants, const struct msy_known_grant *known,
@@ -321,9 +328,13 @@ static meshsync_status grant_fetch(struct grant_reader *reader, struct msy_known
 {
     struct msy_storage *storage = reader->storage;
     char name[GRANT_NAME_BYTES] = "";
-    meshsync_status status =
-        msy_storage_get(storage, grant_name(known, name), 0, (size_t)msy_get_be64(known->bytes),
-                        &reader->object, error);
+    meshsync_status status = msy_storage_get(storage, grant_name(known, name), 0, grant_size(known),
+                                             &reader->object, error);
+    if (status == MESHSYNC_E_STATE && grant_size(known) != msy_get_be64(known->bytes)) {
+        storage->state->archived_keys = *error; /* Another object may have the same keys. */
+        msy_error_clear(error);
+        return MESHSYNC_OK;
+    }
     if (status != MESHSYNC_OK) {
         *changed = true;
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -352,7 +363,7 @@ static meshsync_status grant_listed(void *listing, const char *name, uint64_t by
 {
     struct msy_known_grant known = {.is_opened = 0};
     msy_put_be64(known.bytes, bytes);
-    return strlen(name) == GRANT_NAME_BYTES - 1 && bytes <= GRANT_BYTES_MAX &&
+    return strlen(name) == GRANT_NAME_BYTES - 1 && grant_size(&known) <= GRANT_BYTES_MAX &&
                    msy_name_unhex(name + 5, known.id, sizeof known.id)
                ? msy_buf_append(listing, &known, sizeof known)
                : MESHSYNC_OK;
@@ -396,10 +407,11 @@ meshsync_status msy_keys_read(struct msy_storage *storage, bool *changed, meshsy
                  GRANT_OBJECTS_MAX * sizeof(struct msy_known_grant));
     msy_buf_init(&reader.object, storage->alloc, GRANT_BYTES_MAX);
     storage->state->damaged_keys[0] = '\0';
+    msy_error_clear(&storage->state->archived_keys);
     meshsync_status status = grant_load_ticket(&reader, error);
     if (status == MESHSYNC_OK) {
-        status = storage->backend.list(storage->backend.user, "keys/", grant_listed, &reader.listed,
-                                       error);
+        status =
+            msy_bucket_list_marked(&storage->backend, "keys/", grant_listed, &reader.listed, error);
     }
     struct msy_known_grant *listed = (void *)reader.listed.data;
     for (struct msy_grant_cursor at = {0}; status == MESHSYNC_OK && msy_grant_next(grants, &at);) {
@@ -501,6 +513,7 @@ static meshsync_status grant_search(struct grant_reader *reader, const meshsync_
     const struct msy_known_grant *damaged = NULL;
     char name[GRANT_NAME_BYTES] = "";
     meshsync_status status = MESHSYNC_E_END;
+    bool has_archived = false;
     for (size_t i = 0; i < reader->listed.len / sizeof *listed && status == MESHSYNC_E_END; i++) {
         size_t len = (size_t)msy_get_be64(listed[i].bytes);
         msy_buf_reset(&reader->object);
@@ -512,6 +525,11 @@ static meshsync_status grant_search(struct grant_reader *reader, const meshsync_
         reader->object.len = status == MESHSYNC_OK ? len : 0;
         damaged = grant_is_intact(reader, &listed[i]) ? damaged : &listed[i];
         status = status == MESHSYNC_OK ? grant_describe(reader, ticket) : status;
+        has_archived = has_archived || status == MESHSYNC_E_STATE;
+        status = status == MESHSYNC_E_STATE ? MESHSYNC_E_END : status;
+    }
+    if (status == MESHSYNC_E_END && has_archived) {
+        return MESHSYNC_E_STATE; /* `error` names the object. */
     }
     if (status == MESHSYNC_E_END && damaged != NULL) {
         return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,

@@ -26,4 +26,9 @@ static inline bool msy_party_gets_keys(const struct msy_party *party)
     return party != NULL && !party->is_excluded && party->is_confirmed;
 }
 
+static inline bool msy_party_is_unconfirmed(const struct msy_party *party)
+{
+    return !party->is_confirmed && !party->is_excluded && !party->is_ticket;
+}
+
 #endif

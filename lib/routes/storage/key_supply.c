@@ -2,6 +2,7 @@
 /* Finds out from the manifests who has which key. */
 #include "storage/key_supply.h"
 
+#include "bucket/bucket.h"
 #include "storage/key_objects.h"
 #include "storage/key_rules.h"
 
@@ -33,34 +34,73 @@ static bool supply_lacks_witness(const struct msy_storage_state *state,
            (witness == party || (witness->is_guest && self != NULL && !self->is_guest));
 }
 
-static meshsync_status supply_count(struct supply *supply, const struct msy_key_manifest *manifest)
+static bool supply_is_archived(const struct msy_known_grant *known)
+{
+    return (msy_get_be64(known->bytes) & MSY_BUCKET_ARCHIVED) != 0;
+}
+
+static void supply_count(struct supply *supply, const struct msy_key_manifest *manifest,
+                         bool needs_witness)
 {
     const struct msy_storage_state *state = supply->storage->state;
-    const bool is_own = supply_is_self(supply->storage, manifest->signer);
     bool *named = supply->has + supply->parties_count * supply->keys_count;
-    bool counts = false;
-    const meshsync_status status = is_own || msy_keys_trusts(state, manifest->signer)
-                                       ? msy_keys_has_causes(supply->storage, manifest, &counts)
-                                       : MESHSYNC_OK;
     memset(named, 0, supply->keys_count);
-    for (size_t at = 0; counts && at < manifest->key_ids.len; at += MSY_STORAGE_KEY_ID_BYTES) {
+    for (size_t at = 0; at < manifest->key_ids.len; at += MSY_STORAGE_KEY_ID_BYTES) {
         const struct msy_known_key *key = msy_keys_find(
             &state->ledger, msy_bytes(manifest->key_ids.data + at, MSY_STORAGE_KEY_ID_BYTES));
         if (key != NULL) {
             named[key - supply->keys] = true;
         }
     }
-    for (size_t at = 0; counts && at < manifest->recipients.len; at += 32) {
+    for (size_t at = 0; at < manifest->recipients.len; at += 32) {
         const struct msy_party *party =
             msy_audience_find(&state->audience, manifest->recipients.data + at);
-        if (party == NULL || (!is_own && supply_lacks_witness(state, party, manifest->signer))) {
+        if (party == NULL ||
+            (needs_witness && supply_lacks_witness(state, party, manifest->signer))) {
             continue;
         }
         for (size_t k = 0; k < supply->keys_count; k++) {
             supply->has[(size_t)(party - supply->parties) * supply->keys_count + k] |= named[k];
         }
     }
+}
+
+static meshsync_status supply_count_trusted(struct supply *supply,
+                                            const struct msy_grant_cursor *at)
+{
+    const bool is_own = supply_is_self(supply->storage, at->manifest.signer);
+    bool counts = false;
+    const meshsync_status status =
+        is_own || msy_keys_trusts(supply->storage->state, at->manifest.signer)
+            ? msy_keys_has_causes(supply->storage, &at->manifest, &counts)
+            : MESHSYNC_OK;
+    if (counts && !supply_is_archived(at->known)) {
+        supply_count(supply, &at->manifest, !is_own);
+    }
     return status;
+}
+
+/* Returns false without memory. */
+static bool supply_init(struct supply *supply, struct msy_storage *storage)
+{
+    const struct msy_storage_state *state = storage->state;
+    *supply =
+        (struct supply){.storage = storage,
+                        .parties = (const void *)state->audience.parties.data,
+                        .keys = (const void *)state->ledger.keys.data,
+                        .parties_count = state->audience.parties.len / sizeof *supply->parties,
+                        .keys_count = state->ledger.keys.len / sizeof *supply->keys};
+    supply->has = msy_new_array(storage->alloc, supply->parties_count + 1, supply->keys_count);
+    msy_buf_init(&supply->recipients, storage->alloc, UINT32_MAX);
+    msy_buf_init(&supply->key_ids, storage->alloc, UINT32_MAX);
+    return supply->has != NULL;
+}
+
+static void supply_fini(struct supply *supply)
+{
+    msy_buf_fini(&supply->key_ids);
+    msy_buf_fini(&supply->recipients);
+    msy_free(supply->storage->alloc, supply->has, (supply->parties_count + 1) * supply->keys_count);
 }
 
 /* Lists the recipients that lack a key, and the keys that any of them lacks. */
@@ -98,21 +138,14 @@ static meshsync_status supply_run(struct msy_storage *storage, bool ignores_obje
 {
     enum { BATCH_BYTES = 32 * MSY_ENVELOPE_RECIPIENTS_MAX };
     const struct msy_storage_state *state = storage->state;
-    struct supply supply = {.storage = storage,
-                            .parties = (const void *)state->audience.parties.data,
-                            .keys = (const void *)state->ledger.keys.data,
-                            .parties_count = state->audience.parties.len / sizeof *supply.parties,
-                            .keys_count = state->ledger.keys.len / sizeof *supply.keys};
-    supply.has = msy_new_array(storage->alloc, supply.parties_count + 1, supply.keys_count);
-    if (supply.has == NULL) {
+    struct supply supply;
+    if (!supply_init(&supply, storage)) {
         return MESHSYNC_E_NO_MEMORY;
     }
     meshsync_status status = MESHSYNC_OK;
-    msy_buf_init(&supply.recipients, storage->alloc, UINT32_MAX);
-    msy_buf_init(&supply.key_ids, storage->alloc, UINT32_MAX);
     for (struct msy_grant_cursor at = {0};
          !ignores_objects && status == MESHSYNC_OK && msy_grant_next(&state->ledger.grants, &at);) {
-        status = supply_count(&supply, &at.manifest);
+        status = supply_count_trusted(&supply, &at);
     }
     status = status == MESHSYNC_OK ? supply_choose(&supply) : status;
     for (size_t at = 0; at < supply.recipients.len && status == MESHSYNC_OK; at += BATCH_BYTES) {
@@ -122,10 +155,40 @@ static meshsync_status supply_run(struct msy_storage *storage, bool ignores_obje
             msy_bytes(supply.recipients.data + at, left < BATCH_BYTES ? left : BATCH_BYTES),
             msy_buf_bytes(&supply.key_ids), error);
     }
-    msy_buf_fini(&supply.key_ids);
-    msy_buf_fini(&supply.recipients);
-    msy_free(storage->alloc, supply.has, (supply.parties_count + 1) * supply.keys_count);
+    supply_fini(&supply);
     return status;
+}
+
+/* It counts each object that its recipients would accept (rule 5), whereas a writer also replaces
+ * those of former members. */
+meshsync_status msy_keys_check_supplied(struct msy_storage *storage, meshsync_error *error)
+{
+    const struct msy_storage_state *state = storage->state;
+    struct supply supply;
+    bool lacks = false;
+    if (state->ledger.keys.len == 0) {
+        return MESHSYNC_OK;
+    }
+    if (!supply_init(&supply, storage)) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    for (struct msy_grant_cursor at = {0}; msy_grant_next(&state->ledger.grants, &at);) {
+        const struct msy_party *signer = msy_audience_find(&state->audience, at.manifest.signer);
+        if (signer != NULL && !signer->is_ticket && !signer->is_read_key &&
+            !supply_is_archived(at.known)) {
+            supply_count(&supply, &at.manifest, false);
+        }
+    }
+    for (size_t i = 0; i < supply.parties_count * supply.keys_count; i++) {
+        lacks |= !supply.has[i] && supply.keys[i % supply.keys_count].is_accepted != 0 &&
+                 msy_party_gets_keys(&supply.parties[i / supply.keys_count]);
+    }
+    supply_fini(&supply);
+    return !lacks ? MESHSYNC_OK
+                  : msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
+                             "a key object of the storage is missing or archived, so a member, a "
+                             "ticket, a read key or the recovery key cannot decrypt all of it; "
+                             "push or sync on a member that may write");
 }
 
 meshsync_status msy_keys_supply(struct msy_storage *storage, meshsync_error *error)

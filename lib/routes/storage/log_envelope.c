@@ -2,6 +2,7 @@
 /* Reads only the signed preface of a large envelope that has no news for this node. */
 #include "storage/log_envelope.h"
 
+#include "bucket/bucket.h"
 #include "log/log.h"
 #include "storage/key_rules.h"
 
@@ -50,6 +51,10 @@ static meshsync_status take_download(struct msy_log_reader *reader, uint64_t off
         const bool is_listed = msy_get_be64(reader->known->bytes) >= take_size(reader->known);
         reader->fault =
             part == 0 && name.is_head == 0 && !is_listed ? MSY_TAKE_ABANDONED : MSY_TAKE_VANISHED;
+    } else if (status == MESHSYNC_E_STATE && (reader->known->flags & MSY_KNOWN_APPLIED) != 0 &&
+               msy_bucket_is_backend(&reader->storage->backend)) {
+        /* This node can replace the archived envelope. Any other must be restored, not deleted. */
+        reader->fault = MSY_TAKE_DAMAGED;
     } else if (status == MESHSYNC_OK && (len == 0 || reader->window.len < len)) {
         reader->fault = MSY_TAKE_DAMAGED;
         return MESHSYNC_E_STORE_CORRUPT;

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "bucket/bucket.h"
 #include "courier/receipt.h"
 #include "log/log.h"
 #include "storage/key_objects.h"
@@ -45,7 +46,10 @@ void msy_storage_log_rewind(struct msy_storage_ledger *ledger)
 static meshsync_status scan_listed(void *listing, const char *name, uint64_t bytes)
 {
     struct msy_known_envelope known = {.flags = 0};
-    msy_put_be64(known.bytes, bytes);
+    const bool is_archived = (bytes & MSY_BUCKET_ARCHIVED) != 0;
+    bytes &= ~MSY_BUCKET_ARCHIVED;
+    /* With a wrong total, even an envelope that was applied is read again, and found damaged. */
+    msy_put_be64(known.bytes, bytes + (is_archived ? 1 : 0));
     msy_put_be64(known.head_bytes, bytes < MSY_LOG_PART_BYTES ? bytes : MSY_LOG_PART_BYTES);
     return msy_log_name_read(name, &known.name) ? msy_buf_append(listing, &known, sizeof known)
                                                 : MESHSYNC_OK;
@@ -105,7 +109,7 @@ static meshsync_status scan_list(struct log_scan *scan, meshsync_error *error)
     scan->has_lost = false;
     msy_buf_init(&listed, storage->alloc, SCAN_OBJECTS_MAX * sizeof *scan->known);
     meshsync_status status =
-        storage->backend.list(storage->backend.user, "log/", scan_listed, &listed, error);
+        msy_bucket_list_marked(&storage->backend, "log/", scan_listed, &listed, error);
     if (status != MESHSYNC_OK) {
         msy_buf_fini(&listed);
         return status;
@@ -289,8 +293,13 @@ static void scan_complain(const struct log_scan *scan, size_t index)
     meshsync_error *out = &scan->storage->state->unusable;
     char name[MSY_LOG_NAME_BYTES];
     msy_log_name_write(&scan->known[index].name, name);
-    if (result == MSY_TAKE_LOCKED && scan->storage->state->damaged_keys[0] != '\0') {
-        /* The status keeps a repair from deleting envelopes that are only locked. */
+    /* E_REFUSED keeps a repair from deleting envelopes that are only locked. */
+    if ((result == MSY_TAKE_LOCKED || result == MSY_TAKE_DAMAGED) &&
+        scan->storage->state->archived_keys.status != MESHSYNC_OK) {
+        (void)msy_fail(out, MESHSYNC_E_REFUSED,
+                       "%.180s; or let a member push or sync, unless this device was revoked",
+                       scan->storage->state->archived_keys.message);
+    } else if (result == MSY_TAKE_LOCKED && scan->storage->state->damaged_keys[0] != '\0') {
         (void)msy_fail(out, MESHSYNC_E_REFUSED,
                        "the storage has no readable key for this device, and its object %s is "
                        "damaged; unless the device was revoked, run 'meshnode storage repair' on "

@@ -3,7 +3,9 @@
  * A verification reports that damage, since a new node would fail on it. */
 #include "storage/log_verify.h"
 
+#include "bucket/bucket.h"
 #include "secure/crypto.h"
+#include "storage/key_supply.h"
 #include "storage/session.h"
 
 #define VERIFY_KEYS "keys/"
@@ -26,7 +28,7 @@ static meshsync_status verify_fail(const char *name, meshsync_error *error)
 static meshsync_status verify_listed_key(void *list, const char *name, uint64_t bytes)
 {
     struct verify_key key = {.bytes = bytes < VERIFY_KEY_BYTES_MAX ? bytes : VERIFY_KEY_BYTES_MAX};
-    if (strlen(name) != sizeof key.name - 1 ||
+    if ((bytes & MSY_BUCKET_ARCHIVED) != 0 || strlen(name) != sizeof key.name - 1 ||
         !msy_name_unhex(name + strlen(VERIFY_KEYS), key.id, sizeof key.id)) {
         return MESHSYNC_OK;
     }
@@ -41,7 +43,7 @@ static meshsync_status verify_keys(struct msy_storage *storage, meshsync_error *
     msy_buf_init(&list, storage->alloc, VERIFY_KEY_BYTES_MAX);
     struct msy_buf object = list;
     meshsync_status status =
-        storage->backend.list(storage->backend.user, VERIFY_KEYS, verify_listed_key, &list, error);
+        msy_bucket_list_marked(&storage->backend, VERIFY_KEYS, verify_listed_key, &list, error);
     const struct verify_key *keys = (const void *)list.data;
     for (size_t i = 0; i < list.len / sizeof *keys && status == MESHSYNC_OK; i++) {
         uint8_t id[VERIFY_KEY_ID_BYTES];
@@ -55,7 +57,7 @@ static meshsync_status verify_keys(struct msy_storage *storage, meshsync_error *
     }
     msy_buf_fini(&list);
     msy_buf_fini(&object);
-    return status;
+    return status == MESHSYNC_OK ? msy_keys_check_supplied(storage, error) : status;
 }
 
 /* `before` is what the log held when this node last read it. */

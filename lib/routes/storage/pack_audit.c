@@ -15,6 +15,7 @@
 #include "storage/pack_index.h"
 #include "storage/pack_marks.h"
 #include "storage/pack_read.h"
+#include "storage/pack_write.h"
 #include "storage/state.h"
 
 enum {
@@ -146,6 +147,7 @@ static meshsync_status audit_collect(struct audit *audit)
                      : msy_references_visit_all(space, audit_doubt, audit, packs->error);
     }
     msy_files_release(audit->own);
+    audit->own = NULL;
     audit_sift(audit);
     return status;
 }
@@ -165,6 +167,63 @@ static meshsync_status audit_read(struct audit *audit)
     const meshsync_status status = msy_packs_read(audit->packs, &read);
     audit_sift(audit);
     return msy_packs_unless_lost(audit->packs, status);
+}
+
+/* ---- Repairing ---- */
+
+/* Removes the wants that the storage has now, and returns the fingerprint of the others. */
+static uint64_t audit_drop_supplied(struct audit *audit)
+{
+    struct msy_pack_want *wants = (void *)audit->wants.data;
+    uint64_t fingerprint = 0;
+    for (size_t i = 0; i < audit->wants.len / sizeof *wants; i++) {
+        const bool has = msy_packs_have(audit->packs, &wants[i].root);
+        wants[i].done_bytes = has ? wants[i].root.size : 0;
+        fingerprint += has ? 0 : msy_get_be64(wants[i].root.id);
+    }
+    audit_sift(audit);
+    return fingerprint;
+}
+
+/* Each push would otherwise repeat the failed reads. A sync does, in case a pack was restored. */
+static meshsync_status audit_salvage(struct audit *audit)
+{
+    struct msy_packs *packs = audit->packs;
+    struct msy_buf gaps;
+    if (audit_drop_supplied(audit) == msy_packs_mark_peek(packs->storage, MSY_PACKS_UNSALVAGED)) {
+        return MESHSYNC_OK;
+    }
+    const struct msy_pack_want *wants = (const void *)audit->wants.data;
+    meshsync_status status = MESHSYNC_OK;
+    msy_buf_init(&gaps, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
+    for (size_t i = 0; i < audit->wants.len / sizeof *wants && status == MESHSYNC_OK; i++) {
+        status = msy_packs_want_gaps(packs, &wants[i].root, &gaps);
+    }
+    status = status == MESHSYNC_OK ? msy_packs_salvage(packs, &gaps) : status;
+    msy_buf_fini(&gaps);
+    return status;
+}
+
+static meshsync_status audit_repair(struct audit *audit)
+{
+    struct msy_packs *packs = audit->packs;
+    /* The missing packs may belong to versions that another member has just pruned. */
+    meshsync_status status = msy_storage_read(packs->storage, packs->error);
+    status = status == MESHSYNC_OK ? msy_storage_prepare(packs->storage, packs->error) : status;
+    status = status == MESHSYNC_OK ? msy_packs_refresh(packs) : status;
+    msy_buf_reset(&audit->wants);
+    status = status == MESHSYNC_OK ? audit_collect(audit) : status;
+    const struct msy_pack_want *wants = (const void *)audit->wants.data;
+    for (size_t i = 0; i < audit->wants.len / sizeof *wants && status == MESHSYNC_OK; i++) {
+        status = msy_packs_unless_lost(packs, msy_packs_add_stored(packs, &wants[i].root));
+    }
+    status = status == MESHSYNC_OK ? audit_salvage(audit) : status;
+    if (status == MESHSYNC_OK && !msy_packs_are_flushed(packs)) {
+        status = msy_packs_flush(packs);
+    }
+    return status == MESHSYNC_OK ? msy_storage_unless_full(msy_packs_mark_put(
+                                       packs, MSY_PACKS_UNSALVAGED, audit_drop_supplied(audit)))
+                                 : status;
 }
 
 /* ---- Naming ---- */
@@ -238,7 +297,9 @@ static meshsync_status audit_fail(const struct audit *audit, bool lists)
                     audit->files->versions, audit->lost == 1 ? "it" : "them");
 }
 
-static meshsync_status audit_run(struct msy_packs *packs, const char *tag, bool reads)
+enum audit_mode { AUDIT_JUDGES, AUDIT_READS, AUDIT_REPAIRS };
+
+static meshsync_status audit_run(struct msy_packs *packs, const char *tag, enum audit_mode mode)
 {
     struct audit *audit = msy_new(packs->alloc, sizeof *audit);
     if (audit == NULL) {
@@ -248,7 +309,9 @@ static meshsync_status audit_run(struct msy_packs *packs, const char *tag, bool 
     audit->tag = tag;
     msy_buf_init(&audit->wants, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
     meshsync_status status = audit_collect(audit);
-    status = status == MESHSYNC_OK && reads ? audit_read(audit) : status;
+    if (status == MESHSYNC_OK && audit->wants.len > 0 && mode != AUDIT_JUDGES) {
+        status = mode == AUDIT_READS ? audit_read(audit) : audit_repair(audit);
+    }
     audit->visit = audit_name;
     if (status == MESHSYNC_OK && audit->wants.len > 0) {
         status = tag != NULL ? audit_scan(audit, tag) : audit_name_all(audit);
@@ -257,17 +320,22 @@ static meshsync_status audit_run(struct msy_packs *packs, const char *tag, bool 
         msy_packs_health_set(packs, audit->lost > 0 ? MSY_PACKS_LACKING : MSY_PACKS_WHOLE);
     }
     if (status == MESHSYNC_OK && audit->lost > 0) { /* A push does not list other versions. */
-        status = audit_fail(audit, reads || packs->storage->state->is_sync);
+        status = audit_fail(audit, mode != AUDIT_REPAIRS);
     }
     msy_buf_fini(&audit->wants);
     msy_free(packs->alloc, audit, sizeof *audit);
     return status;
 }
 
-meshsync_status msy_packs_audit(struct msy_packs *packs)
+meshsync_status msy_packs_repair(struct msy_packs *packs)
 {
+    bool has_doubt = packs->has_vanished || packs->unreadable.status != MESHSYNC_OK ||
+                     msy_packs_health_get(packs) != MSY_PACKS_WHOLE;
+    for (uint32_t i = 1; i < packs->packs.end && !has_doubt; i++) {
+        has_doubt = packs->packs.items[i].is_listed && !msy_pack_is_sound(&packs->packs.items[i]);
+    }
     const meshsync_status status = msy_packs_check_reported(packs);
-    return status == MESHSYNC_OK ? audit_run(packs, NULL, false) : status;
+    return status == MESHSYNC_OK && has_doubt ? audit_run(packs, NULL, AUDIT_REPAIRS) : status;
 }
 
 meshsync_status msy_packs_audit_sync(struct msy_storage *storage, meshsync_error *error)
@@ -279,7 +347,8 @@ meshsync_status msy_packs_audit_sync(struct msy_storage *storage, meshsync_error
     }
     meshsync_status status = msy_packs_new(storage, &packs, &why);
     status = status == MESHSYNC_OK ? msy_packs_refresh(packs) : status;
-    status = status == MESHSYNC_OK ? msy_packs_audit(packs) : status;
+    status = status == MESHSYNC_OK ? msy_packs_check_reported(packs) : status;
+    status = status == MESHSYNC_OK ? audit_run(packs, NULL, AUDIT_JUDGES) : status;
     msy_packs_free(packs);
     /* All else was exchanged, and a peer may only have sent a change before its file. */
     return status == MESHSYNC_E_STORE_CORRUPT
@@ -385,7 +454,7 @@ meshsync_status msy_packs_verify(struct msy_packs *packs, const char *tag,
     }
     meshsync_status status = msy_packs_refresh(packs);
     status = status == MESHSYNC_OK && tag == NULL ? audit_packs(packs, report) : status;
-    status = status == MESHSYNC_OK ? audit_run(packs, tag, true) : status;
+    status = status == MESHSYNC_OK ? audit_run(packs, tag, AUDIT_READS) : status;
     if (status == MESHSYNC_OK && tag == NULL && audit_has_met_damage(packs)) {
         msy_log_write(
             &packs->storage->space->node->log, MSY_LOG_WARN, "packs",

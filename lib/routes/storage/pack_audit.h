@@ -5,9 +5,10 @@
 
 #include "storage/pack_map.h"
 
-/* Judges by the refreshed map, and downloads nothing. Returns E_STORE_CORRUPT, and names the files,
- * unless all have a sound copy. */
-meshsync_status msy_packs_audit(struct msy_packs *packs);
+/* Ends a push, whose map is refreshed. If that gives a reason for doubt, it uploads the files
+ * without a sound copy from this node, or from what is left of their packs. Returns
+ * E_STORE_CORRUPT, and names a file, if any remain. */
+meshsync_status msy_packs_repair(struct msy_packs *packs);
 /* Ends a sync: audits the storage if this node has a reason to doubt it. */
 meshsync_status msy_packs_audit_sync(struct msy_storage *storage, meshsync_error *error);
 /* Implements the hook `verify`. */

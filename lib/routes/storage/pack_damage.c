@@ -49,7 +49,7 @@ void msy_packs_describe_health(struct msy_storage *storage, meshsync_storage_inf
         (void)snprintf(info->problem, sizeof info->problem,
                        "files in the storage are damaged, archived or lost; 'meshnode content "
                        "verify' names them, and a sync or push on a device that has them uploads "
-                       "them again");
+                       "them again; if none has, delete the tags that it names");
     }
 }
 

@@ -198,6 +198,7 @@ static meshsync_status pack_end_index(struct msy_pack_job *job)
          index->count++) {
         const uint32_t number = msy_packs_find(&packs->packs, record.id);
         struct msy_pack *pack = number != 0 ? &packs->packs.items[number] : NULL;
+        packs->has_vanished |= pack == NULL || !pack->is_listed || pack->bytes != record.bytes;
         if (pack != NULL && pack->is_listed && pack->bytes == record.bytes && pack->index == 0 &&
             msy_packs_key(packs, pack) != NULL) {
             job->status =

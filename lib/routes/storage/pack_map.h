@@ -83,6 +83,7 @@ struct msy_packs {
     uint32_t *buckets, buckets_count;
     uint64_t multiplier;       /* Random, so that crafted ids do not share a bucket. */
     bool has_news;             /* The last refresh has found a new pack or a marker. */
+    bool has_vanished;         /* An index has described a pack that no listing has. */
     meshsync_error unreadable; /* Why the last refresh could not read a pack. */
     struct msy_buf candidates;
 

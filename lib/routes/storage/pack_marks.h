@@ -17,6 +17,7 @@ enum msy_packs_mark {
     MSY_PACKS_TAGS_LSN,   /* This device's tags up to here are confirmed (pack_tags.h). */
     MSY_PACKS_TAGS_SEALS, /* The snapshots that precede its later tags. */
     MSY_PACKS_HEALTH,     /* See pack_damage.h. */
+    MSY_PACKS_UNSALVAGED, /* The contents that the last repair could not read from any pack. */
     MSY_PACKS_MARKS
 };
 /* Returns 0 if the store cannot be read. */

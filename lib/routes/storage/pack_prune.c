@@ -23,7 +23,8 @@ enum {
 
 struct pack_pruner {
     struct msy_packs *packs;
-    uint64_t grace_ms, wait_ms;
+    struct msy_packs_pruning pruning; /* Zeros for an erasure or a merge. */
+    uint64_t wait_ms;
     uint64_t erasures; /* Of the session, before the references were found. */
     bool is_erasure;
     bool is_merge;      /* Every content counts as referenced. */
@@ -77,8 +78,12 @@ static meshsync_status pack_find_references(struct pack_pruner *pruner)
         return MESHSYNC_OK;
     }
     meshsync_space *space = packs->storage->space;
-    const meshsync_status status =
-        msy_references_visit_all(space, pack_note_reference, pruner, packs->error);
+    meshsync_status status = pruner->pruning.protect != NULL
+                                 ? pruner->pruning.protect(pruner->pruning.user)
+                                 : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = msy_references_visit_all(space, pack_note_reference, pruner, packs->error);
+    }
     pruner->lacks_tag = status == MESHSYNC_E_BUSY;
     /* An offline member can still rename or tag a replaced file, without having its bytes. */
     return status == MESHSYNC_OK && pruner->is_erasure
@@ -108,7 +113,8 @@ static bool pack_is_wasteful(struct pack_pruner *pruner, const struct msy_pack *
     if (bytes < pack->data_bytes / PACK_GARBAGE_SHARE) {
         return false;
     }
-    const bool is_young = now_ms - msy_files_min(now_ms, pack->created_ms) < pruner->grace_ms;
+    const bool is_young =
+        now_ms - msy_files_min(now_ms, pack->created_ms) < pruner->pruning.grace_ms;
     pruner->result.spared_bytes += is_young ? bytes : 0;
     return !is_young;
 }
@@ -308,10 +314,10 @@ static meshsync_status pack_prune_once(struct pack_pruner *pruner)
     return status == MESHSYNC_OK && !has_chosen ? MESHSYNC_E_END : status;
 }
 
-meshsync_status msy_packs_prune(struct msy_packs *packs, uint64_t grace_ms,
+meshsync_status msy_packs_prune(struct msy_packs *packs, const struct msy_packs_pruning *how,
                                 struct msy_packs_pruned *pruned)
 {
-    struct pack_pruner pruner = {.packs = packs, .grace_ms = grace_ms};
+    struct pack_pruner pruner = {.packs = packs, .pruning = *how};
     const uint64_t uploaded_bytes = packs->uploaded_bytes;
     meshsync_status status = msy_storage_find_mounts(packs->storage, packs->error);
     if (status == MESHSYNC_OK && packs->storage->has_weak_listings) {

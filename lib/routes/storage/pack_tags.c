@@ -25,6 +25,7 @@ struct promise_check {
     struct msy_packs *packs;
     const struct msy_tag_sources *sources;
     meshsync_error *lack;
+    bool lacks_name; /* `lack` is about a name that a user has given. */
     struct msy_buf promises, absent;
     uint64_t last_lsn; /* Of the newest tag that was looked at. */
     uint64_t confirmed_lsn;
@@ -173,36 +174,53 @@ static meshsync_status promise_find_absent(struct promise_check *check, const ch
     return msy_files_ended(status);
 }
 
+enum promise_kind {
+    PROMISE_NAME,        /* A tag or an alias that a user has given. */
+    PROMISE_OWN_VERSION, /* One that this device has pushed, and has yet to deliver. */
+    PROMISE_OLD_VERSION  /* This device has only written its tag again, for the sake of a name. */
+};
+
 /* A push makes a tag for each version, and writes a record of the same name. */
-static bool promise_is_version(const struct promise_check *check, const char *name)
+static enum promise_kind promise_classify(const struct promise_check *check, const char *name)
 {
+    const meshsync_space *space = check->packs->storage->space;
     const meshsync_bytes key = msy_key_name(name);
+    enum promise_kind kind = PROMISE_NAME;
     meshsync_snapshot *snapshot = NULL;
+    meshsync_sibling writer;
     meshsync_entry entry;
-    const bool is_version =
-        meshsync_snapshot_open((meshsync_space *)check->packs->storage->space->handle, &snapshot,
-                               NULL) == MESHSYNC_OK &&
+    if (meshsync_snapshot_open((meshsync_space *)space->handle, &snapshot, NULL) == MESHSYNC_OK &&
         meshsync_get(snapshot, MSY_VERSIONS_COLLECTION, &(meshsync_path){&key, 1}, &entry, NULL) ==
-            MESHSYNC_OK;
+            MESHSYNC_OK &&
+        meshsync_sibling_at(snapshot, 0, &writer, NULL) == MESHSYNC_OK) {
+        kind = writer.lsn > check->confirmed_lsn &&
+                       memcmp(writer.device, space->node->id, sizeof writer.device) == 0
+                   ? PROMISE_OWN_VERSION
+                   : PROMISE_OLD_VERSION;
+    }
     meshsync_snapshot_close(snapshot);
-    return is_version;
+    return kind;
 }
 
-static void promise_complain(const struct promise_check *check, const char *name, const char *file,
+/* A name goes first, because a version cannot be deleted while it has one. */
+static void promise_complain(struct promise_check *check, const char *name, const char *file,
                              size_t count)
 {
+    const enum promise_kind kind = promise_classify(check, name);
     char more[32] = "";
-    if (check->lack->status == MESHSYNC_E_STATE) {
+    msy_packs_health_set(check->packs, MSY_PACKS_LACKING);
+    if (kind == PROMISE_OLD_VERSION || check->lacks_name) {
         return;
     }
     if (count > 1) {
         (void)snprintf(more, sizeof more, " and %zu more", count - 1);
     }
-    if (promise_is_version(check, name)) {
-        (void)msy_fail(check->lack, MESHSYNC_E_FORGOTTEN,
-                       "version %.40s cannot be pulled, because the storage lacks %s%s, as after "
-                       "a prune; to restore it, put the files back and push",
-                       name, file, more);
+    check->lacks_name = kind == PROMISE_NAME;
+    if (kind == PROMISE_OWN_VERSION) {
+        (void)msy_fail(check->lack, MESHSYNC_E_STATE,
+                       "version %.21s cannot be pulled, because the storage lacks %.50s%s; put the "
+                       "files back and push, or give it up with 'meshnode tag PATH %.21s --delete'",
+                       name, file, more, name);
     } else {
         (void)msy_fail(check->lack, MESHSYNC_E_STATE,
                        "the tag \"%.40s\" cannot be pulled, because the storage lacks %s%s, as "
@@ -298,11 +316,7 @@ static meshsync_status promise_confirm(struct promise_check *check)
         status = msy_storage_write(storage, packs->error);
     }
     status = status == MESHSYNC_OK ? promise_supply_all(check) : status;
-    /* A version without a name is given up only once the working copy has been searched. */
-    const bool is_settled =
-        check->lack->status == MESHSYNC_OK ||
-        (check->lack->status == MESHSYNC_E_FORGOTTEN && check->sources->restock != NULL);
-    return status == MESHSYNC_OK && is_settled && has_tags
+    return status == MESHSYNC_OK && check->lack->status == MESHSYNC_OK && has_tags
                ? msy_storage_unless_full(
                      msy_packs_mark_put(packs, MSY_PACKS_TAGS_LSN, check->last_lsn))
                : status;

@@ -16,8 +16,8 @@ struct msy_tag_sources {
 
 /* Uploads the log's news, and then whatever the storage lacks of the tags that no earlier call has
  * confirmed. Without such tags, it makes no request. If a file is nowhere, it succeeds and names
- * the tag in *lack. That has the status E_STATE if a user gave the name, and then recurs until the
- * file returns or the tag is deleted. It has E_FORGOTTEN for a version without such a name. */
+ * the tag or version in *lack, with E_STATE. That recurs until the file returns or the tag is
+ * deleted. */
 meshsync_status msy_packs_confirm_tags(struct msy_packs *packs,
                                        const struct msy_tag_sources *sources, meshsync_error *lack);
 /* If the last read has found a new snapshot, adds the data of those tags to the next envelope. Call

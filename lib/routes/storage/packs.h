@@ -23,8 +23,14 @@ struct msy_packs_pruned {
     uint64_t spared_bytes; /* Not needed, but in packs that are younger than the grace period. */
     uint64_t wait_ms; /* If not 0, a prune after this time deletes the packs that were retired. */
 };
+struct msy_packs_pruning {
+    uint64_t grace_ms;
+    /* Runs before each search for references, and may add some. */
+    meshsync_status (*protect)(void *user);
+    void *user;
+};
 /* Frees the contents that no value, tag or excluded change references. Only for pushed paths. */
-meshsync_status msy_packs_prune(struct msy_packs *packs, uint64_t grace_ms,
+meshsync_status msy_packs_prune(struct msy_packs *packs, const struct msy_packs_pruning *how,
                                 struct msy_packs_pruned *pruned);
 /* Once there are many small packs, copies all contents of some into one. It uses the last refresh,
  * and makes no request unless a merge is due. No erasure may be pending. */

@@ -57,6 +57,7 @@ struct msy_storage_state {
     bool has_time, has_warned_of_clock;
     int64_t clock_offset_ms;
 
+    meshsync_error archived_keys; /* How the last read failed on an archived key object, or OK. */
     const uint8_t *recovery_seed; /* If set, it opens key objects in place of a ticket. */
     meshsync_error erasure_delay; /* See msy_packs_erase(). */
 };

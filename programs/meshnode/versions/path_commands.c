@@ -26,6 +26,7 @@ struct path_call {
     const char *path; /* NULL if the user gave none. */
     meshsync_workcopy_options options;
     meshsync_options node_options;
+    meshsync_log_fn log; /* That of all commands. */
     meshsync_workcopy_report *report;
     meshsync_error error;
     struct progress progress;
@@ -100,6 +101,17 @@ static int32_t path_progress(void *user, const meshsync_workcopy_progress *now)
     return !progress_report(&call->progress, &shown) || atomic_load(&path_signal) != 0;
 }
 
+static void path_log(void *user, int32_t level, const char *component, const char *message)
+{
+    struct path_call *call = user;
+    if (strcmp(component, MSY_WC_LOG_COMPONENT) != 0) {
+        call->log(call->ctx, level, component, message);
+    } else if (!call->ctx->json) {
+        progress_clear(&call->progress);
+        path_report_note_now(call->ctx, message);
+    }
+}
+
 static const char *path_expand(const char *path, struct home_buffer *buffer)
 {
     return path != NULL ? home_path(path, buffer) : NULL;
@@ -137,6 +149,9 @@ static int path_begin(struct path_call *call, struct cli_context *ctx, const cha
     }
     cli_node_options(ctx, &call->node_options);
     call->node_options.path = NULL;
+    call->log = call->node_options.log;
+    call->node_options.log = path_log;
+    call->node_options.log_user = call;
     int code = node_options_read(ctx, &call->node_options);
     code =
         code == CLI_EXIT_DONE ? read_timeout(ctx, PROGRESS_STALL_MS, &options->timeout_ms) : code;

@@ -229,12 +229,23 @@ static void report_faults(struct cli_context *ctx, const meshsync_workcopy_repor
     }
 }
 
+static char report_told[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /* The last note that was not delayed. */
+
+void path_report_note_now(struct cli_context *ctx, const char *note)
+{
+    (void)snprintf(report_told, sizeof report_told, "%s", note);
+    io_errf(&ctx->io, "note: %s\n", note);
+    io_flush(&ctx->io);
+}
+
 static void report_notes(struct cli_context *ctx, const meshsync_workcopy_report *report)
 {
     char note[REPORT_LINE_BYTES];
     io_flush(&ctx->io);
     for (size_t i = 0; i < report->notes_count; i++) {
-        io_errf(&ctx->io, "note: %s\n", report_note(ctx, report->notes[i], note));
+        if (strcmp(report->notes[i], report_told) != 0) {
+            io_errf(&ctx->io, "note: %s\n", report_note(ctx, report->notes[i], note));
+        }
     }
 }
 

@@ -25,5 +25,7 @@ int path_report_fail(struct cli_context *ctx, const meshsync_error *error,
 /* Prints one line of text for each version. */
 void path_report_versions(struct cli_context *ctx, enum io_stream stream,
                           const meshsync_workcopy_report *report);
+/* Prints a note of a running call, which its report then does not repeat. */
+void path_report_note_now(struct cli_context *ctx, const char *note);
 
 #endif
