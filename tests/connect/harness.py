@@ -12,6 +12,7 @@ import socket
 import subprocess
 import sys
 import textwrap
+import threading
 import time
 import traceback
 from pathlib import Path
@@ -31,6 +32,7 @@ WAIT_SECONDS = 180  # For anything that must happen. Only a failing test waits t
 CLIENTS = ("standardwebhooks>=1,<2", "cloudevents>=1.11,<2", "confluent-kafka>=2.6,<3",
            "psycopg>=3.2,<4")
 SANITIZER_REPORT = re.compile(r"((ERROR|WARNING): \w+Sanitizer|: runtime error:)(.*\n){1,80}")
+CASE = threading.local()  # Its `nodes` are those that the thread's case has created.
 
 
 def clients(*more):
@@ -89,11 +91,13 @@ def wait(condition, pause=0.1):
 def concurrently(checks, cases, *arguments, workers=None):
     """Runs each case(checks, *arguments) in a thread. Words on the command line select cases."""
     def run(case):
-        begin = time.monotonic()
+        begin, CASE.nodes = time.monotonic(), []
         try:
             case(checks, *arguments)
         except Exception:
             checks.that(False, case.__name__, traceback.format_exc())
+        for node in CASE.nodes:  # It would restart its drivers until the last case ends.
+            node.kill()
         print(f"{case.__name__}: {time.monotonic() - begin:.1f} s", flush=True)
 
     chosen = [case for case in cases if any(word in case.__name__ for word in sys.argv[1:] or [""])]
@@ -121,6 +125,7 @@ class Node(support.Node):
         self.listen = f"127.0.0.1:{free_port()}"
         self.peers = []
         self.configure()
+        getattr(CASE, "nodes", []).append(self)
 
     def configure(self, *sections):
         Path(self.config).write_text("\n".join(map(textwrap.dedent, sections)) or "[node]\n")
