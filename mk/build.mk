@@ -156,9 +156,28 @@ $(O)/tests/unit/api/test_encrypted_reads: TEST_WRAPS = -Wl,--wrap=msy_aead_open
 $(O)/tests/unit/content_store/test_content_store: TEST_WRAPS = \
     -Wl,--wrap=msy_cs_file_read,--wrap=msy_cs_disk_sync
 TEST_LIBRARIES := $(if $(EMULATOR),$(O)/qemu/libmeshsync.a,$(ML_STATIC) $(SIM_STATIC) $(STATIC))
+TEST_INPUTS = $^
+# With ASan the libraries take 50 MB of each program, and longer to link than most tests run. So
+# the tests share one copy, except those that replace a function: they define more than main().
+ifeq ($(FLAVOUR),asan)
+TEST_SHARED := $(O)/tests/libmeshsync-tests.so
+TEST_SHARED_OBJECTS := $(sort $(LIB_OBJECTS) $(ML_OBJECTS) $(SIM_OBJECTS))
+$(TEST_SHARED_OBJECTS): private MSY_CFLAGS += -fvisibility=default -fno-semantic-interposition
+$(TEST_SHARED): $(TEST_SHARED_OBJECTS) $(O)/members
+	@mkdir -p $(@D)
+	$(call say,LD)$(CC) $(LDFLAGS) -pthread -shared -Wl,-Bsymbolic \
+	    $(TEST_SHARED_OBJECTS) $(ML_LIBS) -o $(PUBLISH)
+$(TEST_PROGRAMS) $(FUZZ_REPLAYS): $(TEST_SHARED)
+TEST_REPLACES = $(TEST_WRAPS)$(shell nm $(filter %.o,$^) 2>/dev/null | grep ' T ' | \
+    grep -vE ' (main|LLVMFuzzer.*)$$')
+TEST_INPUTS = $(filter-out $(TEST_SHARED) $(TEST_LIBRARIES),$^) \
+    $(if $(TEST_REPLACES),$(TEST_LIBRARIES),"$(abspath $(TEST_SHARED))" $(TEST_OWN_STRIP))
+# Most of the rest is the debug information of the sanitizer's runtime.
+$(TEST_PROGRAMS): TEST_OWN_STRIP := -Wl,--strip-debug
+endif
 $(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(TEST_LIBRARIES)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK_TEST) $(TEST_WRAPS) $^ $(CMOCKA_LIBS) $(ML_LIBS) -o $(PUBLISH)
+	$(call say,LD)$(LINK_TEST) $(TEST_WRAPS) $(TEST_INPUTS) $(CMOCKA_LIBS) $(ML_LIBS) -o $(PUBLISH)
 
 $(TEST_PROGRAMS_CXX): $(O)/tests/%: $(O)/obj/tests/%.o $(STATIC)
 	@mkdir -p $(@D)
@@ -182,7 +201,7 @@ $(FUZZ_REPLAYS): $(O)/tests/replay/%: $(O)/obj/tests/fuzz/%.o $(O)/obj/tests/fuz
     $(O)/tests/fuzz/libsupport.a $(O)/libdrivers.a $(O)/libmeshnode.a $(ML_STATIC) $(SIM_STATIC) \
     $(STATIC)
 	@mkdir -p $(@D)
-	$(call say,LD)$(LINK_TEST) $^ $(MESHNODE_LIBS) -o $(PUBLISH)
+	$(call say,LD)$(LINK_TEST) $(TEST_INPUTS) $(MESHNODE_LIBS) -o $(PUBLISH)
 
 -include $(patsubst %.o,%.d,$(LIB_OBJECTS) $(SIM_OBJECTS) $(ML_OBJECTS) $(MESHNODE_OBJECTS) \
     $(call objects,$(EXAMPLE_SOURCES) $(BENCH_SOURCES) $(BENCH_SUPPORT_SOURCES) $(TESTS) \

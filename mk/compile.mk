@@ -101,7 +101,7 @@ $(O)/obj/%.o: $(O)/obj/%.c $(O)/flags
 	$(call compile,$(COMPILE))
 # Without optimization, gcc has false warnings.
 $(O)/obj/%/unity-O0.o: $(O)/obj/%/unity.c $(O)/flags
-	$(call compile,$(COMPILE) -O0 -w)
+	$(call compile,$(COMPILE) -O0 -g0 -w)
 
 # The files are copied, because gcc reports unused macros and constants only in the main file. The
 # folder is a prerequisite, so that deleting a file removes it from the unit.

@@ -51,10 +51,11 @@ TEST_STRIP_plain := -Wl,--strip-debug
 endif
 
 # c2x is C23, by the name that Debian's cross compilers and clang know too.
-# The sections let the linker drop what only tests and the simulator use.
-MSY_CFLAGS = -pipe -std=c2x -D_GNU_SOURCE -fPIC -fvisibility=hidden -pthread -ffunction-sections \
-    -fdata-sections $(CC_TUNING) $(WARNINGS) $(WARNINGS_$(CC_KIND)) $(FLOATS_$(CC_KIND)) \
+MSY_CFLAGS = -pipe -std=c2x -D_GNU_SOURCE -fPIC -fvisibility=hidden -pthread \
+    $(SECTIONS_$(FLAVOUR)) $(CC_TUNING) $(WARNINGS) $(WARNINGS_$(CC_KIND)) $(FLOATS_$(CC_KIND)) \
     $(FLAVOUR_CFLAGS_$(FLAVOUR))
+# These let the linker drop what only tests and the simulator use.
+SECTIONS_plain := -ffunction-sections -fdata-sections
 # Instrumentation causes false warnings, so they are errors only in the plain build.
 ifeq ($(FLAVOUR),plain)
 ERRORS := $(if $(filter 1,$(WERROR)),-Werror)
