@@ -59,14 +59,15 @@ DEEP = ("laws/test_compact_revoke", "laws/test_compaction", "laws/test_revocatio
 CHECK = {"MESHSYNC_SCHEDULES": 10000, "MESHSYNC_SEEDS": 300, "MESHSYNC_STEPS": 3,
          "MESHSYNC_DAMAGES": 400, "MESHSYNC_HISTORIES": 2000, "MESHSYNC_ROUTES": 600,
          "MESHSYNC_POWER_STATES": 150, "MESHSYNC_KILLS": 30, "MESHSYNC_KILL_STRIDE": 30,
-         "MESHSYNC_MESH_FAILS_STRIDE": 20, "MESHSYNC_STRIDE": 11}
+         "MESHSYNC_MESH_FAILS_STRIDE": 20, "MESHSYNC_STRIDE": 11, "MESHSYNC_SPARSE": 2}
 LESS = {"MESHSYNC_HISTORIES": 100, "MESHSYNC_ROUTES": 24, "MESHSYNC_HISTORY_SEEDS": 5,
         "MESHSYNC_MALICE_SEEDS": 3, "MESHSYNC_FORKS_SEEDS": 2, "MESHSYNC_STORE_FAILS": 100,
         "MESHSYNC_MEETINGS": 3, "MESHSYNC_READ_FAILS": 1, "MESHSYNC_REPAIRS": 20,
         "MESHSYNC_SINCE": 4, "MESHSYNC_BEHIND": 1000, "MESHSYNC_MESH_FAILS_STRIDE": 25,
         "MESHSYNC_STRIDE": 25, "MESHSYNC_DAMAGES": 60, "MESHSYNC_POWER_STATES": 60,
         "MESHSYNC_KILL_STRIDE": 60, "MESHSYNC_STEPS": 2, "MESHSYNC_DECISIONS": 100,
-        "MESHSYNC_EXPIRIES": 3, "MESHSYNC_SCHEDULES": 1500, "MESHSYNC_SEEDS": 60}
+        "MESHSYNC_EXPIRIES": 3, "MESHSYNC_SCHEDULES": 1500, "MESHSYNC_SEEDS": 60,
+        "MESHSYNC_SPARSE": 2}
 LESS_COVERAGE = {"MESHSYNC_HISTORIES": 100, "MESHSYNC_ROUTES": 24, "MESHSYNC_SCHEDULES": 300,
                  "MESHSYNC_SEEDS": 12, "MESHSYNC_STEPS": 2, "MESHSYNC_DAMAGES": 60,
                  "MESHSYNC_STORE_FAILS": 200, "MESHSYNC_READ_FAILS": 1,
@@ -213,7 +214,24 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "sim/test_undo_model", "unit/api/test_encrypted_memory", "unit/api/test_encrypted_reads",
         "unit/content_store/test_split", "unit/folder/test_folder_guard",
         "unit/folder/test_folder_model", "unit/replica/test_pinned_tags",
-        "unit/replica/test_step_size", "unit/transfer/test_swarm")
+        "unit/replica/test_step_size", "unit/transfer/test_swarm",
+        "e2e/test_archived_paths", "e2e/test_audit_export", "e2e/test_estimators",
+        "e2e/test_folder_deletions", "e2e/test_folder_results", "e2e/test_import",
+        "e2e/test_lost_rights", "e2e/test_only_copy", "e2e/test_publishing",
+        "e2e/test_repeated_opens", "e2e/test_restored_access", "e2e/test_share_edits",
+        "e2e/test_sql_results", "e2e/test_store_health", "laws/test_past_reads",
+        "python/test_branch_cells", "python/test_bulk_rows", "python/test_by_column",
+        "python/test_catch_up", "python/test_cells_revoked", "python/test_clashes",
+        "python/test_column_changes", "python/test_dependent_state", "python/test_dicts",
+        "python/test_frozen", "python/test_grant_revoke", "python/test_load_written",
+        "python/test_long_history", "python/test_outlook", "python/test_partial_writes",
+        "python/test_profile", "python/test_reload", "python/test_shared_folders",
+        "python/test_sites", "python/test_tag_neighbours", "python/test_text",
+        "python/test_undo_cells", "python/test_wait_for_files", "unit/access/test_append",
+        "unit/api/test_history_cost", "unit/files/test_cold", "unit/files/test_tag_cost",
+        "unit/ml/test_federated", "unit/replica/test_access_update", "unit/replica/test_bulk_cost",
+        "unit/replica/test_install_faults", "unit/replica/test_install_schedules",
+        "unit/replica/test_supersede", "unit/sync/test_compare_sketch")
 # These repeat on bulk data the code paths that shorter tests run under ASan.
 ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",
              "fault/test_catch_up_crash", "fault/test_power_loss", "unit/api/test_undo",
@@ -271,6 +289,12 @@ def environment_of(flavour, **more):
         "https_proxy": "",  # No test sends its made-up addresses to the machine's proxy.
         "MESHSYNC_BUILD": os.path.abspath(BUILD),
         "MESHNODE": os.path.abspath(os.path.join(folder_of(flavour), "meshnode")),
+        # Without a cache, each interpreter would compile meshsync and the packages of its venv.
+        "PYTHONDONTWRITEBYTECODE": "",
+        "PYTHONPYCACHEPREFIX": os.path.abspath(f"{BUILD}/bytecode"),
+        # The idle threads of PyTorch and NumPy would spin, while other jobs wait for a processor.
+        "OMP_WAIT_POLICY": "PASSIVE",
+        "OPENBLAS_NUM_THREADS": "1",
         # msgpack-c allocates up to 128 GiB for a corrupt length, which ASan takes a minute to mark.
         "ASAN_OPTIONS": "detect_stack_use_after_return=1:detect_leaks=1"
                         ":allocator_may_return_null=1:max_allocation_size_mb=1000",
@@ -285,12 +309,6 @@ def environment_of(flavour, **more):
         env["MESHSYNC_VECTORS_DIR"] = os.path.abspath(vectors)
     env.update({key: str(value) for key, value in more.items()})
     return env
-
-
-def cached_bytecode():
-    """Without a cache, each interpreter would compile meshsync and the packages of its venv."""
-    return {"PYTHONDONTWRITEBYTECODE": "",
-            "PYTHONPYCACHEPREFIX": os.path.abspath(f"{BUILD}/bytecode")}
 
 
 def seed():
@@ -435,13 +453,13 @@ def gateway(make):
     """Real S3 and Hub clients. Only the environment "torch" has torch."""
     return [script(f"gateway/{name}", f"tests/gateway/{name}.py", needs=[venv(make, where)],
                    python=os.path.abspath(f"{BUILD}/venv-{where}/bin/python"),
-                   env=cached_bytecode(), targets=plain("meshnode"))
+                   targets=plain("meshnode"))
             for name, where in (("test_guide", "torch"), ("test_clients", "clients"))]
 
 
 def cold_guide(make):
     return script("cold/test_guide", "tests/cold/test_guide.py", needs=[venv(make, "new")],
-                  python=os.path.abspath(f"{BUILD}/venv-new/bin/python"), env=cached_bytecode(),
+                  python=os.path.abspath(f"{BUILD}/venv-new/bin/python"),
                   targets=plain("meshnode", "drivers", "python"))
 
 
@@ -592,7 +610,7 @@ def python_files(patterns):
 def pytest(name, python, files, *options, env, **more):
     return script(name, "-m", "pytest", "-q", "-p", "no:cacheprovider", *options,
                   *(f"bindings/python/tests/{file}.py" for file in files), python=python,
-                  timeout_s=1800, env={**cached_bytecode(), **env}, **more)
+                  timeout_s=1800, env=env, **more)
 
 
 def python_tests(label="plain", **env):
@@ -630,7 +648,7 @@ def python_campaign(make):
         folder = os.path.abspath(f"{BUILD}/venv-{name}/bin")
         return pytest(f"wheel {name} {part}", f"{folder}/python", files, *options,
                       needs=[with_wheel(make, name)],
-                      env={"PATH": folder, "MESHSYNC_WITH_ALL": 1, "MESHSYNC_ROWS": 300_000,
+                      env={"PATH": folder, "MESHSYNC_WITH_ALL": 1, "MESHSYNC_ROWS": 20_000,
                            "MESHSYNC_EXAMPLES": 100, **env})
 
     def typing(name, *arguments, **more):
@@ -646,6 +664,8 @@ def python_campaign(make):
     elsewhere = python_files("feast* fsspec* oracle_* cluster_* spark")
     # Importing the optional packages takes seconds, so a job has many files.
     return [on_wheel("torch", "python optional", marked, "-m", "optional"),
+            on_wheel("torch", "python large tutorial", ["test_docs"], "-k", "test_tutorial",
+                     MESHSYNC_ROWS=300_000),
             on_wheel("torch", "python",
                      without(python_files(f"{PYTHON_WHEEL_ONLY} packaging"), elsewhere)),
             on_wheel("new", "python", python_files(PYTHON_NEW), "-k", "not resume"),
@@ -656,10 +676,11 @@ def python_campaign(make):
             on_wheel("feast", "python", python_files("feast*")),
             *(script(f"operate/{name}", f"tests/operate/{name}.py",
                      python=os.path.abspath(f"{BUILD}/venv-torch/bin/python"),
-                     env=cached_bytecode(), needs=[venv(make, "torch")], targets=plain("meshnode"))
+                     needs=[venv(make, "torch")], targets=plain("meshnode"))
               for name in ("training_job", "real_programs")),
             typing("types", "mypy", "--cache-dir", f"{BUILD}/mypy"),
             typing("stubs", "mypy.stubtest", "meshsync._core", "--ignore-disjoint-bases",
+                   "--mypy-config-file", "pyproject.toml",  # It skips the types of PyTorch.
                    env={"PYTHONPATH": f"{BUILD}/python"}),
             Job("python from git", from_git, 900, targets=wheel(make).targets)]
 
@@ -695,8 +716,7 @@ def released_examples(make):
     """The examples in the manual of the last release."""
     def job(part, python=None, **more):
         return compat("released_examples", part, python=python or tested_python(), timeout_s=1800,
-                      env=cached_bytecode(), **more,
-                      targets=plain("lib", "ml", "meshnode", "drivers", "python"))
+                      targets=plain("lib", "ml", "meshnode", "drivers", "python"), **more)
 
     # Go and Rust reuse the dependencies that the language's own job has compiled.
     own = {one.name: one for one in bindings(make)}
@@ -895,6 +915,8 @@ def beyond_check(make):
             script("lifecycle faults", "tests/lifecycle/test_lifecycle.py", "--faults",
                    targets=plain("meshnode", "drivers", "python")),
             *tests("plain", ["fault/test_alloc_api"], MESHSYNC_FIRST=2),  # ASan has the sweep.
+            *tests("plain", ["fault/test_syscalls"], 1800, label="more", MESHSYNC_STRIDE=11),
+            *tests("asan", ["fault/test_alloc_api"], 1800, label="more", MESHSYNC_STRIDE=25),
             # Seeds that the check has not reached.
             *(job for job in python_tests("more", MESHSYNC_KEY_SEEDS="2:60",
                                           MESHSYNC_VERSION_SEEDS="1:16")

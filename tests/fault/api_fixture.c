@@ -223,6 +223,8 @@ uint64_t api_world_try(struct api_world *world, const struct api_source *source,
 {
     uint64_t total = 0;
     const uint64_t end = source->n_max > 0 ? source->n_max + 1 : N_MAX;
+    /* MESHSYNC_SPARSE=n reaches the end of a long call with an n-th of the failures. */
+    const uint64_t sparse = number_of("MESHSYNC_SPARSE", 1);
     world->source = source;
     for (uint32_t i = 0; i < api_cases_count; i++) {
         uint64_t count = 0;
@@ -230,12 +232,12 @@ uint64_t api_world_try(struct api_world *world, const struct api_source *source,
         for (uint32_t stays = 0; stays < (source->once ? 1u : 2u); stays++) {
             uint64_t n = 1 + (tries_begin(stride) + i + stays) % stride;
             const uint64_t first = count;
-            while (n < end && (stride == 1 || count - first < CASE_FAILURES_MAX) &&
+            while (n < end && (stride == 1 || count - first < CASE_FAILURES_MAX / sparse) &&
                    world_hurt(world, source, &api_cases[i], n, stays != 0)) {
                 world_passes(world, source, &api_cases[i], n);
                 count += 1;
                 /* Growing steps reach the end of a long call. */
-                n += stride > 1 ? stride * (1 + (count - first) / 8) : 1;
+                n += stride > 1 ? stride * (1 + (count - first) * sparse * sparse / 8) : 1;
             }
             assert_true(n < N_MAX);
         }
