@@ -142,11 +142,20 @@ def other_origins(site, place):
     site.run("put", "s", "old", "c", "--file", place.write("c", b"\x81\xa1n\xa1x"), "--msgpack")
     site.fails('column "n"', "export", "s", "old")
     site.fails('column "n"', "get", "s", "old", "c")
-    site.checks.that('"n"' in site.lines("scan", "scan", "s", "old")[2]["error"], "scan's error")
+    site.run("put", "s", "old", "cc", '{"n":7}')
+    lines = site.lines("scan", "scan", "s", "old", code=2)
+    site.checks.that('"n"' in lines[2]["error"] and lines[3]["key"] == "cc", "scan goes on", lines)
+    site.run("scan", "s", "old", "--prefix", "cc")
+    site.run("del", "s", "old", "cc")
+    site.run("tag", "s", "unfit")
+    site.run("put", "s", "old", "c", "--file", place.write("c", b"\x81\xa1n\xa1y"), "--msgpack")
+    for words in ("scan", "s", "old"), ("get", "s", "old", "c", "--json"), ("diff", "s", "unfit"):
+        site.fails("cannot be read as rows", *words)
 
     file = place.write("more.csv", b"key,n\nd,1\ne,2\n")
     load = site.run("import", "s", "old", file, "--json").one()["load"]
     site.run("undo", "s", "--load", load)
+    site.run("put", "s", "old", "c", "{}")
     equal(site.keys("old"), ["a", "b", "c"], "undo --load")
 
 

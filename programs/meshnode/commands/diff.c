@@ -179,9 +179,11 @@ int cmd_diff(struct cli_context *ctx, int argc, char **argv)
         tables_close(&versions[i]);
         meshsync_snapshot_close(versions[i].snapshot);
     }
+    const uint64_t unreadable = versions[0].unreadable + versions[1].unreadable;
     free(versions);
     if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
         return diff_failed(cli_error(ctx, status, &error));
     }
+    code = diff_failed(shown_end(ctx, unreadable, code));
     return code == CLI_EXIT_DONE && differs ? CLI_EXIT_NEGATIVE : code;
 }

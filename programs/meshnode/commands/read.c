@@ -130,7 +130,8 @@ static int read_show(struct reading *reading, const char *collection, json_t *li
             json_decref(line);
             return read ? no_memory(ctx) : reading_fail(reading, status);
         }
-        return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
+        return shown_end(ctx, shown->error.status != MESHSYNC_OK ? 1 : 0,
+                         json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx));
     }
     json_decref(line);
     /* If the output is a pipe or file, write MessagePack values as raw bytes. */
@@ -287,7 +288,7 @@ static int scan_all(struct reading *reading, const char *collection,
     if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
         return read_missing(reading, status, collection, collection);
     }
-    return code;
+    return shown_end(ctx, reading->tables.unreadable, code);
 }
 
 int cmd_scan(struct cli_context *ctx, int argc, char **argv)
@@ -611,6 +612,7 @@ int cmd_conflicts(struct cli_context *ctx, int argc, char **argv)
     if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
         code = reading_fail(&reading, status);
     }
+    code = shown_end(ctx, reading.tables.unreadable, code);
     reading_close(&reading);
     return code;
 }

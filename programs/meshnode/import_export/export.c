@@ -366,6 +366,7 @@ int cmd_export(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         run.type = info.type;
         code = export_all(&run, csv);
+        code = shown_end(ctx, run.reading.tables.unreadable, code);
         if (array && code == CLI_EXIT_DONE) { /* After a failure, it must not look complete. */
             io_text(&ctx->io, run.array_rows == 0 ? "[]\n" : "\n]\n");
         }

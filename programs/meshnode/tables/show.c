@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "http/server.h"
 #include "print.h"
 #include "tables/tables.h"
 
@@ -72,6 +73,12 @@ bool value_is_typed(const meshsync_value *value)
            at[1 + length_bytes] == EXT_CELLS;
 }
 
+static void show_failure(struct tables *tables, struct shown_row *shown)
+{
+    shown->error = tables->error;
+    tables->unreadable += 1;
+}
+
 static void show_result(struct tables *tables, meshsync_status status,
                         const meshsync_table_row *row, struct shown_row *shown)
 {
@@ -80,7 +87,7 @@ static void show_result(struct tables *tables, meshsync_status status,
         status = shown->row != NULL ? MESHSYNC_OK : tables->error.status;
     }
     if (status != MESHSYNC_OK) {
-        shown->error = tables->error;
+        show_failure(tables, shown);
     }
 }
 
@@ -93,7 +100,7 @@ void show_current(struct tables *tables, const char *collection, meshsync_bytes 
     meshsync_entry entry;
     *shown = (struct shown_row){.row = NULL};
     if (table == NULL) {
-        shown->error = tables->error;
+        show_failure(tables, shown);
     } else if (table->has_columns &&
                meshsync_get(tables->snapshot, collection, &path, &entry, NULL) == MESHSYNC_OK) {
         /* A map has no value of its own, which reads as NIL. */
@@ -113,7 +120,7 @@ void show_written(struct tables *tables, const char *collection, meshsync_bytes 
         table = tables_reload(tables, collection); /* The columns may have arrived since. */
     }
     if (table == NULL) {
-        shown->error = tables->error;
+        show_failure(tables, shown);
         return;
     }
     uint8_t room[3][MESHSYNC_PATH_BYTES_MAX];
@@ -145,6 +152,18 @@ void show_stored(struct tables *tables, const char *collection, meshsync_bytes p
     } else {
         show_written(tables, collection, path, &(meshsync_sibling){.value = *value}, shown);
     }
+}
+
+int shown_end(struct cli_context *ctx, uint64_t count, int code)
+{
+    if (code != CLI_EXIT_DONE || count == 0 || http_is_request(ctx)) {
+        return code;
+    }
+    io_flush(&ctx->io); /* A JSON error would discard the last lines. */
+    return cli_fail(ctx, MESHSYNC_E_TYPE,
+                    "%llu of the values cannot be read as rows, as the output says beside each; "
+                    "overwrite or delete them",
+                    (unsigned long long)count);
 }
 
 json_t *shown_value(const struct shown_row *shown)

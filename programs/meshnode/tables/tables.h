@@ -28,6 +28,7 @@ struct tables {
     struct open_table open[TABLES_OPEN_MAX];
     size_t opened;
     meshsync_error error;
+    uint64_t unreadable; /* The values that show.c could not read as rows. */
 };
 
 /* ---- tables.c ---- */
@@ -114,6 +115,9 @@ void show_stored(struct tables *tables, const char *collection, meshsync_bytes p
 /* Reads a value that was written to an encoded path. */
 void show_written(struct tables *tables, const char *collection, meshsync_bytes path,
                   const meshsync_sibling *written, struct shown_row *shown);
+/* Fails a listing that has succeeded otherwise, if `count` of its values were shown with an error.
+ * An HTTP response has its status by then, and has only the errors in its lines. */
+int shown_end(struct cli_context *ctx, uint64_t count, int code);
 /* Borrows the row, or its only cell. */
 json_t *shown_value(const struct shown_row *shown);
 /* Adds "row" or "error" to a line, or replaces its "value". Returns false if out of memory. */
