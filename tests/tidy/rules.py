@@ -95,7 +95,8 @@ MAY_INCLUDE = {
               "content_store/deleted.h", "content_store/migrate.h", "content_store/read.h"),
     "archive": (*STATE, "access/recipients.h", "fs", "node", "ipc", "api/options.h", "files",
                 "api/access_excluded.h", "api/backup.h", "content_store/cold_index.h",
-                "content_store/content_store.h", "access/suspended_ticket.h"),
+                "content_store/content_store.h", "access/suspended_ticket.h",
+                "access/refusal_reasons.h", "access/revoked_key.h", "access/record_history.h"),
     "relay": (*DATA, "system", "net", "node", "api", "content_store/disk.h", "fs",
               "content_store/content_store.h", "store/lmdb_carve.h"),
     "courier": (*STATE, "system", "node", "ipc", "api", "access/relay_record.h",
@@ -149,7 +150,8 @@ CIRCLE_FILES_MAX = 3
 FOREIGN = {
     "uv.h": ("net", "node"), "uv": ("net", "node"),
     "lmdb.h": "store",
-    "msgpack.h": "wire", "msgpack": "wire", "zstd.h": "wire", "zstd_errors.h": "wire",
+    "msgpack.h": "wire", "msgpack": "wire",
+    "zstd.h": ("wire", "folder"), "zstd_errors.h": ("wire", "folder"),
     "sodium.h": ("base", "secure", "ml"), "sodium": ("secure", "ml"),
     "jansson.h": OUTSIDE, "pcre2.h": "ml",
     # Both are loaded, not linked: see net/port_mapping_protocols.h.

@@ -58,6 +58,13 @@ struct msy_folder_capture {
     bool is_for_archive, is_first_round, has_read_events, has_missed;
 };
 
+/* A file that may hold a key. Each retry would otherwise decompress it again. */
+struct msy_folder_refusal {
+    struct msy_disk_stamp stamp;
+    const char *problem; /* Static, or NULL. */
+};
+enum { MSY_FOLDER_REFUSALS_MAX = 31 }; /* By inode. Such files are rare. */
+
 struct msy_folder {
     /* Settings. */
     meshsync_space *space;
@@ -75,6 +82,7 @@ struct msy_folder {
     struct msy_folder_progress progress, saved;
     struct msy_alloc *alloc;
     const _Atomic bool *is_stopping;
+    struct msy_folder_refusal refusals[MSY_FOLDER_REFUSALS_MAX];
     struct msy_rows rows;
     struct msy_store_resident rows_resident, node_resident;
     uint64_t yields; /* In this step. */

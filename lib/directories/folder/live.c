@@ -188,7 +188,9 @@ static enum msy_observed live_copy(struct msy_folder *folder, struct msy_observa
     } else if (msy_disk_open(&folder->disk, found->local, O_RDONLY, &fd) == 0) {
         found->generation =
             msy_disk_is_racy(&found->stamp, msy_clock_unix_ms()) ? 0 : found->generation;
-        status = live_copy_prefix(folder, fd, &found->stamp, &added, &error);
+        status = msy_folder_search_keys(folder, seen, fd, &error);
+        status = status == MESHSYNC_OK ? live_copy_prefix(folder, fd, &found->stamp, &added, &error)
+                                       : status;
         msy_fs_close(fd);
     } else {
         return msy_folder_ingest(folder, seen); /* Reports the failure. */

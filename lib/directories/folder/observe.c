@@ -9,7 +9,6 @@
 #include "folder/database.h"
 #include "folder/live.h"
 #include "folder/permissions.h"
-#include "folder/secrets.h"
 #include "folder/versions.h"
 #include "folder/watch.h"
 #include "fs/fs.h"
@@ -51,19 +50,6 @@ static uint32_t observe_mode(const struct msy_folder *folder, const struct msy_f
                                 : plain;
 }
 
-static bool observe_has_key(struct msy_folder *folder, const struct msy_observation *seen)
-{
-    int fd = -1;
-    if (seen->fd != NULL) {
-        return msy_secrets_has_key(*seen->fd);
-    }
-    const bool has = S_ISREG(seen->found.stamp.mode) &&
-                     msy_disk_open(&folder->disk, seen->found.local, O_RDONLY, &fd) == 0 &&
-                     msy_secrets_has_key(fd);
-    msy_fs_close(fd);
-    return has;
-}
-
 static enum msy_observed observe_content(struct msy_folder *folder, struct msy_observation *seen)
 {
     struct msy_folder_copy *found = &seen->found;
@@ -72,11 +58,7 @@ static enum msy_observed observe_content(struct msy_folder *folder, struct msy_o
         found->content = seen->known->content;
         return MSY_SEEN_PRESENT;
     }
-    if (!seen->is_comparison && observe_has_key(folder, seen)) {
-        seen->problem = "the file " MSY_SECRETS_KEY_TEXT
-                        ": move it out of the folder, or add the path to .meshignore";
-        return MSY_SEEN_PROBLEM;
-    }
+    seen->needs_search = !seen->is_comparison;
     msy_permissions_note(folder, found->local, seen->fd);
     if (!seen->is_database && observe_moved(folder, found)) {
         return MSY_SEEN_PRESENT;

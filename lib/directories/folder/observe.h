@@ -24,14 +24,20 @@ struct msy_observation {
     struct msy_folder_copy found; /* In: `local`. Out: the rest, if the file is present. */
     const char *data;             /* The bytes of an inline content that was read. */
     const char *problem;
-    const int *fd;    /* Set internally: the file if it is open already, or NULL. */
-    bool is_growing;  /* Set internally: the file is read although it is being written. */
-    bool is_database; /* Set internally. */
-    bool has_entries; /* True for a directory that is not empty. */
+    const int *fd;     /* Set internally: the file if it is open already, or NULL. */
+    bool is_growing;   /* Set internally: the file is read although it is being written. */
+    bool is_database;  /* Set internally. */
+    bool needs_search; /* Set internally: the file may be published, and may hold a key. */
+    bool has_entries;  /* True for a directory that is not empty. */
 };
 enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_observation *seen);
 /* Reads the file that seen->found describes, whether or not it has settled. */
 enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observation *seen);
+/* Fails if the open file of an observation must not be published. Searching an archive is costly,
+ * so this is done only when the file is read. */
+meshsync_status msy_folder_search_keys(struct msy_folder *folder,
+                                       const struct msy_observation *seen, int fd,
+                                       meshsync_error *error);
 /* Completes an observation with an errno value. */
 enum msy_observed msy_folder_unreadable(struct msy_folder *folder, struct msy_observation *seen,
                                         int result);

@@ -4,6 +4,7 @@
 
 #include "folder/observe.h"
 #include "folder/read_ahead.h"
+#include "folder/secrets.h"
 #include "folder/versions.h"
 #include "fs/fs.h"
 
@@ -64,6 +65,33 @@ static enum msy_observed observe_link(struct msy_folder *folder, struct msy_obse
     return msy_folder_added(folder, seen, status, &added, &error);
 }
 
+static meshsync_status observe_tick(void *user)
+{
+    const struct msy_folder *folder = user;
+    return atomic_load(folder->is_stopping) ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
+}
+
+meshsync_status msy_folder_search_keys(struct msy_folder *folder,
+                                       const struct msy_observation *seen, int fd,
+                                       meshsync_error *error)
+{
+    const struct msy_disk_stamp *stamp = &seen->found.stamp;
+    struct msy_folder_refusal *last = &folder->refusals[stamp->inode % MSY_FOLDER_REFUSALS_MAX];
+    const char *problem = last->problem;
+    meshsync_status status = seen->needs_search ? MESHSYNC_E_REFUSED : MESHSYNC_OK;
+    if (seen->needs_search && (problem == NULL || !msy_disk_same(stamp, &last->stamp) ||
+                               stamp->ctime_ns != last->stamp.ctime_ns)) {
+        const bool is_racy = msy_disk_is_racy(stamp, msy_clock_unix_ms());
+        status = msy_secrets_check_file(folder->alloc, fd, observe_tick, folder, &problem);
+        *last = problem != NULL && !is_racy ? (struct msy_folder_refusal){*stamp, problem} : *last;
+    }
+    return status == MESHSYNC_E_REFUSED
+               ? msy_fail(error, status,
+                          "the file %s: move it out of the folder, or add the path to .meshignore",
+                          problem)
+               : status;
+}
+
 enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observation *seen)
 {
     struct msy_folder_copy *found = &seen->found;
@@ -91,7 +119,10 @@ enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observ
         if (seen->known == NULL && stamp.ctime_ns == found->stamp.ctime_ns) {
             msy_read_ahead_take(folder, found, &source);
         }
-        status = msy_cstore_add_file(folder->contents, &source, &added, &error);
+        status = msy_folder_search_keys(folder, seen, source.fd, &error);
+        status = status == MESHSYNC_OK
+                     ? msy_cstore_add_file(folder->contents, &source, &added, &error)
+                     : status;
     }
     if (status == MESHSYNC_OK &&
         (added.stamp.size != found->stamp.size || added.stamp.mtime_ns != found->stamp.mtime_ns)) {

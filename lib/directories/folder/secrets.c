@@ -10,6 +10,7 @@
 
 #include "files/ignore.h"
 #include "folder/names.h"
+#include "folder/unpack.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "fs/tree.h"
@@ -18,20 +19,12 @@
 #include "secure/keyring.h"
 #include "secure/recovery_key.h"
 
-/* Enough for the output of a command that prints a recovery key. A longer text is a document. */
-enum { SECRETS_START_BYTES = 2048 };
 /* These leave a message the length for its remedy. */
 enum { SECRETS_NAMES_BYTES = 32, SECRETS_PLACE_BYTES = 56 };
 enum { SECRETS_DEPTH_MAX = 200 }; /* Each level holds a descriptor. */
 
 #define SECRETS_KEY_MAGIC "MSYKEY"
 enum { SECRETS_KEY_VERSION_AT = 6, SECRETS_KEY_FLAGS_AT = 7 };
-enum {
-    SECRETS_TAR_BLOCK_BYTES = 512,
-    SECRETS_TAR_SIZE_AT = 124,
-    SECRETS_TAR_SIZE_BYTES = 12,
-    SECRETS_TAR_MAGIC_AT = 257
-};
 
 /* ---- Keys ---- */
 
@@ -72,48 +65,28 @@ static bool secrets_has_recovery_key(const char *text)
     return has;
 }
 
-/* `start` has room for a terminator. */
-static bool secrets_starts_key(char *start, size_t len)
+static bool secrets_starts_key(meshsync_bytes start)
 {
-    start[len] = '\0';
-    return secrets_is_open_key(msy_bytes(start, len)) ||
-           secrets_is_open_backup(msy_bytes(start, len)) ||
-           (len < SECRETS_START_BYTES && secrets_has_recovery_key(start));
-}
-
-/* Gets the size of a tar archive's member. Returns false if the bytes are no header. */
-static bool secrets_read_tar_header(const char *header, size_t len, uint64_t *size)
-{
-    const uint8_t *field = (const uint8_t *)header + SECRETS_TAR_SIZE_AT;
-    char octal[SECRETS_TAR_SIZE_BYTES + 1] = "";
-    if (len < SECRETS_TAR_BLOCK_BYTES || memcmp(header + SECRETS_TAR_MAGIC_AT, "ustar", 5) != 0) {
-        return false;
-    }
-    memcpy(octal, field, SECRETS_TAR_SIZE_BYTES);
-    *size = field[0] == 0x80 ? msy_get_be64(field + 4) : strtoull(octal, NULL, 8);
-    return *size < UINT64_C(1) << 62;
-}
-
-bool msy_secrets_has_key(int file)
-{
-    char bytes[SECRETS_TAR_BLOCK_BYTES + SECRETS_START_BYTES + 1];
-    uint64_t offset = 0, size = 0;
-    size_t len = 0;
-    /* A file that cannot be read cannot be published either. */
-    (void)msy_fs_read_at(file, bytes, SECRETS_START_BYTES, 0, &len);
-    bool has = secrets_starts_key(bytes, len);
-    bool is_member = secrets_read_tar_header(bytes, len, &size);
-    const size_t used = is_member ? sizeof bytes : len;
-    while (!has && is_member && offset < UINT64_C(1) << 62) {
-        is_member = msy_fs_read_at(file, bytes, sizeof bytes - 1, offset, &len) == 0 &&
-                    secrets_read_tar_header(bytes, len, &size);
-        len -= is_member ? SECRETS_TAR_BLOCK_BYTES : len;
-        has = secrets_starts_key(bytes + SECRETS_TAR_BLOCK_BYTES, size < len ? (size_t)size : len);
-        offset += (size + 2 * SECRETS_TAR_BLOCK_BYTES - 1) / SECRETS_TAR_BLOCK_BYTES *
-                  SECRETS_TAR_BLOCK_BYTES;
-    }
-    msy_wipe(bytes, used);
+    char text[MSY_UNPACK_START_BYTES];
+    const size_t len = start.len < sizeof text ? start.len : 0;
+    memcpy(text, start.data, len);
+    text[len] = '\0';
+    const bool has = secrets_is_open_key(start) || secrets_is_open_backup(start) ||
+                     secrets_has_recovery_key(text);
+    msy_wipe(text, len);
     return has;
+}
+
+meshsync_status msy_secrets_check_file(struct msy_alloc *alloc, int file,
+                                       meshsync_status (*tick)(void *user), void *user,
+                                       const char **problem)
+{
+    const struct msy_unpack unpack = {alloc, secrets_starts_key, tick, user};
+    const meshsync_status status = msy_unpack_search(&unpack, file);
+    *problem = status == MESHSYNC_E_EXISTS  ? "holds an unprotected secret key of a node or space"
+               : status == MESHSYNC_E_LIMIT ? "expands too far to be searched for secret keys"
+                                            : NULL;
+    return *problem != NULL ? MESHSYNC_E_REFUSED : status;
 }
 
 /* ---- Directories ---- */

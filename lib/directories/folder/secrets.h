@@ -6,12 +6,12 @@
 #include "base/buf.h"
 #include "base/error.h"
 
-#define MSY_SECRETS_KEY_TEXT "holds an unprotected secret key of a node or space"
-
-/* True if an open file (a descriptor or handle) is a key file or backup whose key has no secret, or
- * a short text with a recovery key, or a plain tar archive with one of those. Reads only the start
- * of the file and of each member, and does not move the offset. */
-bool msy_secrets_has_key(int file);
+/* Returns E_REFUSED if an open file is a key file or backup whose key has no secret, or a short
+ * text with a recovery key, or an archive that may have one of those (see unpack.h). *problem then
+ * continues a sentence about the file. The other errors are E_NO_MEMORY and those of `tick`. */
+meshsync_status msy_secrets_check_file(struct msy_alloc *alloc, int file,
+                                       meshsync_status (*tick)(void *user), void *user,
+                                       const char **problem);
 /* True if the bytes begin like a key file, protected or not. */
 bool msy_secrets_is_key_file(meshsync_bytes start);
 /* Returns E_REFUSED if a directory is the top of a Git work tree, or a home directory, unless it

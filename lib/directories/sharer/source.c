@@ -11,6 +11,7 @@
 
 #include "api/check_arguments.h"
 #include "base/internal_collections.h"
+#include "base/interrupt.h"
 #include "folder/secrets.h"
 #include "system/clock.h"
 
@@ -226,14 +227,26 @@ meshsync_status msy_source_remember(const struct msy_source *source,
                                         msy_bytes(file, sizeof *file), source->error);
 }
 
-static bool source_has_key(const char *path)
+static meshsync_status source_tick(void *error)
 {
-    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    const bool has = fd >= 0 && msy_secrets_has_key(fd);
-    if (fd >= 0) {
-        (void)close(fd);
+    return msy_interrupt_poll(error);
+}
+
+static meshsync_status source_search_keys(const struct msy_source *source, const char *path)
+{
+    struct msy_alloc *alloc = source_alloc(source);
+    const char *problem = NULL;
+    const int fd = alloc != NULL ? open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK) : -1;
+    if (fd < 0) {
+        return MESHSYNC_OK; /* Reading the file reports that. */
     }
-    return has;
+    const meshsync_status status =
+        msy_secrets_check_file(alloc, fd, source_tick, source->error, &problem);
+    (void)close(fd);
+    return problem != NULL
+               ? msy_fail(source->error, status, "the file %s; copy it in another way", problem)
+           : status == MESHSYNC_E_NO_MEMORY ? msy_fail(source->error, status, "out of memory")
+                                            : status;
 }
 
 meshsync_status msy_source_store(const struct msy_source *source,
@@ -242,12 +255,11 @@ meshsync_status msy_source_store(const struct msy_source *source,
 {
     meshsync_space *space = source->space;
     meshsync_reference reference;
-    if (source_has_key(file->path)) {
-        return msy_fail(source->error, MESHSYNC_E_REFUSED,
-                        "the file " MSY_SECRETS_KEY_TEXT "; copy it in another way");
-    }
     struct msy_share_marks marks;
-    meshsync_status status = msy_share_marks_get(space, source->collection, &marks, source->error);
+    meshsync_status status = source_search_keys(source, file->path);
+    if (status == MESHSYNC_OK) {
+        status = msy_share_marks_get(space, source->collection, &marks, source->error);
+    }
     if (status == MESHSYNC_OK) {
         status = meshsync_content_add(space, file->path, options, &reference, source->error);
     }

@@ -136,6 +136,11 @@ meshsync_status msy_wc_hash_file(struct msy_wc_call *call, int file, const char 
     return status;
 }
 
+static meshsync_status scan_tick(void *call)
+{
+    return msy_wc_tick(call);
+}
+
 meshsync_status msy_wc_scan_read(struct msy_wc_call *call, const struct msy_wc_scan *scan,
                                  enum msy_wc_sink sink, struct msy_wc_entry *entry,
                                  uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX])
@@ -148,19 +153,23 @@ meshsync_status msy_wc_scan_read(struct msy_wc_call *call, const struct msy_wc_s
     if (file < 0) {
         return scan_fail(call, entry->path, errno);
     }
-    if (sink != MSY_WC_NOWHERE && msy_secrets_has_key(file)) {
+    const char *problem = NULL;
+    meshsync_status status =
+        sink != MSY_WC_NOWHERE
+            ? msy_secrets_check_file(call->alloc, file, scan_tick, call, &problem)
+            : MESHSYNC_OK;
+    if (problem != NULL) {
         char shown[MSY_WC_SHOWN_BYTES];
         msy_fs_close(file);
-        return msy_fail(call->error, MESHSYNC_E_REFUSED,
-                        "%s " MSY_SECRETS_KEY_TEXT ", so nothing was pushed; %s",
-                        msy_wc_show(entry->path, shown),
+        return msy_fail(call->error, status, "%s %s, so nothing was pushed; %s",
+                        msy_wc_show(entry->path, shown), problem,
                         is_file ? "keep it in another way"
                                 : "move it elsewhere, or list it in " MSY_WC_IGNORE_FILE);
     }
     /* Further writes through a memory map may leave the file's times unchanged. */
     const bool is_open = msy_file_has_writers(file, false);
     /* The stamp also shows that no link has led to another file. */
-    meshsync_status status = scan_read(call, file, sink, entry, data);
+    status = status == MESHSYNC_OK ? scan_read(call, file, sink, entry, data) : status;
     if (status == MESHSYNC_OK &&
         (msy_fs_stat(file, &about) != 0 || msy_wc_stamp(&about) != entry->stamp)) {
         status = scan_changed(call, entry->path);

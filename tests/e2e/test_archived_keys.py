@@ -1,0 +1,171 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Pushes, shares and folders find a key inside compressed and nested archives, and hold no innocent
+one. The library's DEFLATE decoder agrees with zlib."""
+
+import ctypes
+import gzip
+import io
+import random
+import subprocess
+import tarfile
+import zipfile
+import zlib
+from collections.abc import Callable
+from compression import zstd
+from pathlib import Path
+
+from support import ROOT, Checks, Place, main
+from test_publishing import LISTEN, keys_of, refuses
+from working_copies import User, noise
+
+Files = dict[str, bytes]
+FILLER = {"noise": noise(1, 200_000), "text": b"PK\7\10 PK\3\4 row\n" * 30_000, "empty": b""}
+
+
+class Pipe(io.BytesIO):
+    """Makes zipfile put each entry's size after its data."""
+
+    def seek(self, *_: int) -> int:
+        raise OSError
+
+
+def tar_of(files: Files, pax: bool = False) -> bytes:
+    out = io.BytesIO()
+    for name, data in files.items():
+        info = tarfile.TarInfo(name)
+        # A file of 8 GiB has its size only in a pax record.
+        info.size, info.pax_headers = (0, {"size": str(len(data))}) if pax else (len(data), {})
+        out.write(info.tobuf() + data + bytes(-len(data) % 512))
+    return out.getvalue() + bytes(10240)
+
+
+def zip_of(files: Files, method: int, kind: type[io.BytesIO] = io.BytesIO,
+           wide: bool = False) -> bytes:
+    out = kind()
+    with zipfile.ZipFile(out, "w", method) as archive:
+        for name, data in files.items():
+            with archive.open(name, "w", force_zip64=wide) as entry:
+                entry.write(data)
+    return out.getvalue()
+
+
+def in_parts(compress: Callable[[bytes], bytes], data: bytes) -> bytes:
+    return b"".join(compress(data[at:at + 65_000]) for at in range(0, len(data), 65_000))
+
+
+def archives_of(last: bytes) -> Files:
+    files = {**FILLER, "last": last}
+    tar, deflated = tar_of(files), zipfile.ZIP_DEFLATED
+    return {"gz": gzip.compress(last), "zst": zstd.compress(last), "tgz": gzip.compress(tar),
+            "tzst": zstd.compress(tar), "pax": tar_of(files, pax=True),
+            "members": in_parts(gzip.compress, tar),
+            "frames": b"\x50\x2a\x4d\x18\1\0\0\0x" + in_parts(zstd.compress, tar),
+            "appended": gzip.compress(tar_of(FILLER)) + gzip.compress(tar),
+            "zip": zip_of(files, deflated), "zip64": zip_of(files, deflated, wide=True),
+            "stored": zip_of(files, zipfile.ZIP_STORED),
+            "zip-zstd": zip_of(files, zipfile.ZIP_ZSTANDARD),
+            "piped": zip_of(files, deflated, Pipe),
+            "piped64-stored": zip_of(files, zipfile.ZIP_STORED, Pipe, wide=True),
+            "zip-in-tgz": gzip.compress(tar_of({"z": zip_of(files, deflated, Pipe)})),
+            "tgz-in-zip": zip_of({"cut": gzip.compress(tar_of(FILLER))[:9000],
+                                  "t": gzip.compress(tar)}, deflated, Pipe)}
+
+
+def searches(ada: User) -> None:
+    recovery = ada.must("-d", "other", "space", "create", "s", "--json").one()["recovery_key"]
+    ada.must("-d", "other", "backup", "saved")
+    subprocess.run(["tar", "-cSzf", "node", "other"], cwd=ada.home, check=True)
+    secrets = {**archives_of((ada.home / "other/identity.key").read_bytes()),
+               "node": (ada.home / "node").read_bytes(),
+               "backup": gzip.compress((ada.home / "saved").read_bytes()),
+               "paper": zip_of({"key": recovery.encode()}, zipfile.ZIP_STORED, Pipe)}
+    harmless = {f"no-{name}": data for name, data in archives_of(b"MSYKEY is no key").items()}
+    harmless |= {f"cut-{name}": data[:len(data) // 2] for name, data in harmless.items()}
+    zeros = zstd.compress(bytes(1 << 24)) * 24
+    harmless["sparse"] = zstd.compress(tar_of({"a": b""})) + zeros
+    nested = b""
+    for _ in range(40):
+        nested = gzip.compress(nested)
+    bombs = {"bomb": gzip.compress(harmless["sparse"]), "nested": nested}
+    ada.push(harmless)
+    for name, says in ("node", "holds an unprotected"), ("bomb", "expands too far"):
+        ada.write(name, (secrets | bombs)[name])
+        refuses(ada, says, "push", name, code=5)
+    refuses(ada, "holds an unprotected", "share", "node", *LISTEN, code=5)
+    ada.add(secrets | bombs)
+    ada.must("space", "create", "f")
+    (ada.home / "d").rename(ada.home / "f")
+    ada.must("folder", "add", "f", "f", "--collection", "f")
+    ada.checks.equal(ada.run("folder", "sync", "f").code, 1, "a folder holds files")
+    ada.checks.equal(keys_of(ada, "f"), sorted(harmless), "and syncs the innocent archives")
+
+
+class Bytes(ctypes.Structure):
+    _fields_ = (("data", ctypes.c_void_p), ("len", ctypes.c_size_t))
+
+
+def inflate(library: ctypes.CDLL, packed: bytes, is_gzip: bool, step: int) -> bytes:
+    source = ctypes.create_string_buffer(packed, len(packed))
+    state = ctypes.create_string_buffer(1 << 18)  # Larger than the struct.
+    rest = Bytes(ctypes.addressof(source), len(packed))
+    library.msy_inflate_init(state, is_gzip, library.next_piece, ctypes.byref(rest))
+    out = bytearray()
+    while (piece := library.msy_inflate_next(state, ctypes.c_size_t(step))).len > 0:
+        out += ctypes.string_at(piece.data, piece.len)
+    return bytes(out)
+
+
+FEEDER = """
+#include "folder/inflate.c"
+meshsync_bytes next_piece(meshsync_bytes *rest)
+{
+    const meshsync_bytes piece = {rest->data, rest->len > 0 ? 1 + (rest->len - 1) % 1021 : 0};
+    *rest = msy_bytes(rest->data + piece.len, rest->len - piece.len);
+    return piece;
+}
+"""
+
+
+def agrees_with_zlib(checks: Checks, place: Place) -> None:
+    includes = [f"-I{Path(ROOT, name)}" for name in ("include", "lib/foundation", "lib/directories")]
+    subprocess.run(["cc", "-std=gnu2x", "-O1", "-shared", "-fPIC", *includes, "-xc", "-", "-o",
+                    place.path("inflate.so")], input=FEEDER.encode(), check=True)
+    library = ctypes.CDLL(place.path("inflate.so"))
+    library.msy_inflate_next.restype = Bytes
+    draw = random.Random(1)
+    skewed = bytes(draw.choices(range(256), [0.93 ** i for i in range(256)], k=100_000))
+    sources = (noise(2, 100_000), skewed, bytes(100_000), b"abc" * 30_000,
+               Path(ROOT, "docs/reference/cli.md").read_bytes(), noise(3, 32_000) * 3)
+    for case in range(200):
+        is_gzip = case % 2 == 0
+        window = 31 if is_gzip else -15
+        packer = zlib.compressobj(draw.randrange(10), wbits=window, memLevel=draw.randint(1, 9),
+                                  strategy=draw.randrange(5))
+        parts = [draw.choice(sources)[:int(100_000 ** draw.random() * 3) - 3]
+                 for _ in range(draw.randrange(8))]
+        packed = b"".join(packer.compress(part) + packer.flush(draw.randrange(4))
+                          for part in parts) + packer.flush()
+        step = draw.choice((100, 4096, 65_536))
+        checks.that(inflate(library, packed, is_gzip, step) == b"".join(parts), f"stream {case}")
+        damaged = bytearray(packed[:draw.randint(1, len(packed))])
+        damaged[draw.randrange(len(damaged))] ^= draw.choice((0, 1, 16))
+        found = inflate(library, bytes(damaged), is_gzip, step)
+        try:
+            expected = zlib.decompressobj(window).decompress(damaged)
+        except zlib.error:
+            continue  # It is stricter, and then returns nothing.
+        checks.that(found == expected, f"damaged stream {case}")
+    header = b"\x1f\x8b\x08\x1e" + bytes(6) + b"\2\0ab" + b"name\0comment\0" + b"cc"
+    checks.equal(inflate(library, header + gzip.compress(b"data")[10:], True, 100), b"data",
+                 "a header with every field")
+
+
+def test(checks: Checks) -> None:
+    with Place("archived-keys") as place:
+        agrees_with_zlib(checks, place)
+        searches(User(checks, place, "ada"))
+
+
+if __name__ == "__main__":
+    main(test)
