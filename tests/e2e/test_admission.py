@@ -36,6 +36,15 @@ class Mesh:
         os.remove(file)
         return answer
 
+    def answer(self, maker, node=None):
+        base, file = self.place.path("base"), self.place.path("answer")
+        maker.run("bundle", "request", "s", base)
+        result = (node or self.founder).run("bundle", "create", "s", file, "--since", base)
+        self.checks.equal(os.path.exists(file), result.code == 0, "only success leaves a file")
+        for path in (base, file):
+            pathlib.Path(path).unlink(missing_ok=True)
+        return result
+
 
 def id_of(node):
     return node.json("id").one()["id"]
@@ -205,18 +214,35 @@ def tickets_made_without_the_right(mesh):
         checks.equal(access(ben, id_of(guest))["reason"], "invited", "which admits it")
 
 
-def removed_device(mesh):
+def unknown_requesters(mesh):
     checks, founder = mesh.checks, mesh.founder
 
-    def answer(maker, node=founder):
-        base, file = mesh.place.path("base"), mesh.place.path("answer")
-        maker.run("bundle", "request", "s", base)
-        result = node.run("bundle", "create", "s", file, "--since", base)
-        checks.equal(os.path.exists(file), result.code == 0, "only success leaves a file")
-        for path in (base, file):
-            pathlib.Path(path).unlink(missing_ok=True)
-        return result
+    def refuses(node, says):
+        refused = mesh.answer(node)
+        checks.that(refused.code == 5 and says in refused.err, says, refused)
 
+    ticket, ticket_id = invite(founder)
+    joining, joined = mesh.join("joining", ticket), mesh.join("joined", ticket)
+    mesh.carry(founder, joined)
+    for node in joining, joined:
+        checks.equal(mesh.answer(node).code, 0, "an open ticket's holder is answered")
+    founder.run("space", "invite", "s", "--withdraw", ticket_id)
+    for node in joining, joined:
+        refuses(node, "was withdrawn")
+    ben = mesh.join("ben", invite(founder)[0], founder)
+    mesh.carry(ben, founder)
+    first = id_of(ben)
+    guest = mesh.join("guest", invite(ben)[0])
+    refuses(guest, "ticket is unknown")
+    for _ in range(2):
+        checks.equal(ben.run("key", "rotate", "--anyway").code, 0, "ben rotates its key")
+    checks.equal(mesh.answer(ben).code, 0, "a member's later key is answered")
+    founder.run("access", "revoke", "s", first)
+    refuses(ben, f"{first[:16]}, which was removed")
+
+
+def removed_device(mesh):
+    checks, founder, answer = mesh.checks, mesh.founder, mesh.answer
     ben = mesh.join("ben", invite(founder, "--uses", 1)[0])
     checks.equal(answer(ben).code, 0, "a joining device's request is answered")
     mesh.carry(ben, founder)
@@ -264,7 +290,8 @@ def before_the_first_sync(mesh):
 def test(checks):
     with Place("admission") as place:
         for part in (revoking, ended_tickets, holders_that_are_not_admitted,
-                     tickets_made_without_the_right, removed_device, before_the_first_sync):
+                     tickets_made_without_the_right, removed_device, unknown_requesters,
+                     before_the_first_sync):
             part(Mesh(place, checks, part.__name__))
 
 

@@ -318,6 +318,33 @@ def replaces_during_a_backup(scene, checks):
     do(node, "backup", scene.place.path("whole.backup"))
 
 
+def replaces_during_a_bundle(scene, checks):
+    node = scene.founder()
+    do(node, "put", "s", "c", "row", "--file", scene.place.write("row", os.urandom(900_000)))
+    old = add_file(scene, node, "stored")
+    folder = Path(scene.place.path("folder"))
+    folder.mkdir()
+    (folder / "file").write_bytes(os.urandom(2_000_000))
+    os.utime(folder / "file", (1, 1))
+    do(node, "folder", "add", "s", str(folder))
+    reader = scene.join(node, "reader")
+    assert node.start()
+    do(node, "folder", "sync", "s")
+    with subprocess.Popen([MESHNODE, "-d", node.folder, "bundle", "create", "s", "-"],
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as bundle:
+        first = bundle.stdout.read(1)  # The log is read, and the full pipe holds back the files.
+        (folder / "file").write_bytes(os.urandom(2_000_000))
+        do(node, "folder", "sync", "s")
+        add_file(scene, node, "stored")
+        rest, said = bundle.communicate(timeout=SECONDS)
+    checks.that(bundle.returncode == 6 and b"file (changed in its folder)" in said,
+                "a bundle that lacks a replaced file is incomplete", said)
+    do(node, "bundle", "create", "s", scene.place.path("whole.bundle"))
+    node.stop()
+    reader.run("bundle", "apply", scene.place.write("stale.bundle", first + rest))
+    checks.that(has_file(scene, reader, "stored", old), "it has the file that its changes name")
+
+
 def leaves_after_an_offline_push(scene, checks):
     ada, ben = Machine(scene.place, "owner"), Machine(scene.place, "clone")
     disk = Path(scene.place.path("offline-disk"))
@@ -449,4 +476,5 @@ if __name__ == "__main__":
                                    reports_excluded_changes,
                                    syncs_every_space, syncs_every_file,
                                    waits_for_bytes, leaves_and_keeps, leaves_a_folder_offline,
-                                   replaces_during_a_backup, leaves_before_digests_are_compared))
+                                   replaces_during_a_backup, replaces_during_a_bundle,
+                                   leaves_before_digests_are_compared))

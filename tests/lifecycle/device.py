@@ -4,6 +4,7 @@
 import http.client
 import importlib
 import json
+import re
 import shlex
 import signal
 import subprocess
@@ -81,6 +82,9 @@ class Device:
         # A change may have arrived without the bytes of its file.
         if "FILE_UNREADABLE" in reply.text and self.cli("content info lab")["missing"]:
             self.cli(f"{line} --anyway")
+        # A device that has not heard of the requester, or of its ticket, cannot answer it.
+        elif reply.code == 5 and re.search("not a known member;|ticket is unknown;", reply.text):
+            self.bundle(arguments.replace("--since request", ""))
         elif reply.code not in (0, INCOMPLETE):
             raise Mismatch(f"the bundle of {self} failed: {reply.text}")
 

@@ -14,7 +14,7 @@ enum { REFERENCES_VISIT_COST = 64 };
 enum { REFERENCES_SAMPLE_VALUES = 4096 };
 enum { REFERENCES_INDEX_ROWS = 1 << 18 }; /* Indexing them takes about 50 ms. */
 
-static void references_show_all(meshsync_snapshot *snapshot)
+void msy_references_show_all(meshsync_snapshot *snapshot)
 {
     snapshot->view.now_ms = 0;
     snapshot->view.unfiltered = true;
@@ -34,7 +34,7 @@ meshsync_status msy_references_open_tag(meshsync_space *space, struct msy_store_
         msy_snapshot_free(*snapshot);
     }
     if (status == MESHSYNC_OK) {
-        references_show_all(*snapshot);
+        msy_references_show_all(*snapshot);
     }
     msy_cut_fini(&cut);
     return status;
@@ -49,7 +49,7 @@ meshsync_status msy_references_open(meshsync_space *space, const char *tag,
                                        : meshsync_snapshot_open(handle, snapshot, NULL);
     if (status == MESHSYNC_OK) {
         *snapshot = (meshsync_snapshot *)msy_handle_object(*snapshot, MSY_HANDLE_SNAPSHOT);
-        references_show_all(*snapshot);
+        msy_references_show_all(*snapshot);
     }
     return status;
 }

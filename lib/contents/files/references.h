@@ -12,6 +12,8 @@ meshsync_status msy_references_open(meshsync_space *space, const char *tag,
 /* The same for a tag that was read from `txn`, and that may be dormant. */
 meshsync_status msy_references_open_tag(meshsync_space *space, struct msy_store_txn *txn,
                                         const struct msy_tag *tag, meshsync_snapshot **snapshot);
+/* Makes another snapshot show what those do. */
+void msy_references_show_all(meshsync_snapshot *snapshot);
 /* True for the statuses with which a tag cannot be opened, for now or permanently. */
 static inline bool msy_references_unreadable(meshsync_status status)
 {

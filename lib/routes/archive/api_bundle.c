@@ -118,6 +118,7 @@ static meshsync_status bundle_put_contents(struct bundle_call *call, bool writes
          i++) {
         struct msy_cstore_info info = {.is_complete = false};
         struct msy_cstore *source = store;
+        const uint64_t missing = archive->counts.missing;
         status = store != NULL ? msy_cstore_info(store, &root, &info) : MESHSYNC_OK;
         if (status == MESHSYNC_OK && !info.is_complete && info.is_used && archive->has_contents) {
             status = msy_working_files_find(archive, &source, &info);
@@ -140,24 +141,39 @@ static meshsync_status bundle_put_contents(struct bundle_call *call, bool writes
         } else {
             archive->counts.omitted += 1;
         }
+        if (status == MESHSYNC_OK && writes && archive->counts.missing > missing) {
+            status = msy_selection_note_missing(&call->selection, i, &root);
+        }
     }
     return msy_archive_order_end(&order, status);
 }
 
-/* The contents are selected after the changes, so that none falls between this bundle and one that
- * has it as its base. */
-static meshsync_status bundle_written(void *user, struct msy_bundle *bundle,
-                                      struct msy_bundle *base)
+static bool bundle_needs_selection(const struct bundle_call *call)
+{
+    return call->archive.has_contents || (call->out != NULL && call->job.has_files);
+}
+
+/* A later state would lack the files that were replaced meanwhile. */
+static meshsync_status bundle_select(void *user, meshsync_snapshot *state, struct msy_bundle *base)
+{
+    struct bundle_call *call = user;
+    if (!bundle_needs_selection(call)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = bundle_get_missing(base, &call->selection);
+    return status == MESHSYNC_OK ? msy_selection_add_new(&call->selection, state, &base->vector)
+                                 : status;
+}
+
+static meshsync_status bundle_written(void *user, struct msy_bundle *bundle)
 {
     struct bundle_call *call = user;
     struct msy_files_archive *archive = &call->archive;
-    if (!archive->has_contents && (call->out == NULL || !call->job.has_files)) {
+    meshsync_status status = MESHSYNC_OK;
+    if (!bundle_needs_selection(call)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = bundle_get_missing(base, &call->selection);
-    status =
-        status == MESHSYNC_OK ? msy_selection_add_new(&call->selection, &base->vector) : status;
-    if (status == MESHSYNC_OK && call->selection.fetches) { /* The index says what is current. */
+    if (call->selection.fetches) { /* The index says what is current. */
         struct msy_files_state state;
         status = msy_files_archive_index(archive, call->selection.space, &state);
     }
@@ -225,6 +241,7 @@ static meshsync_status bundle_write(struct bundle_call *call, meshsync_space *sp
     call->job.missing = msy_buf_bytes(&missing);
     call->job.has_files = msy_files_space_exists(space) || missing.len > 0;
     call->job.has_tail = archive->has_contents;
+    call->job.select = bundle_select;
     call->job.written = bundle_written;
     call->job.user = call;
     if (status == MESHSYNC_OK) {

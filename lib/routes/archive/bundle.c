@@ -3,10 +3,11 @@
 #include "archive/bundle.h"
 
 #include "archive/bundle_catch_up.h"
+#include "archive/bundle_claim.h"
 #include "archive/bundle_compress.h"
 #include "archive/bundle_crypt.h"
 #include "archive/bundle_tags.h"
-#include "node/revoked_device.h"
+#include "node/snapshot.h"
 #include "secure/crypto.h"
 #include "state/state.h"
 #include "wire/change_trim.h"
@@ -392,6 +393,11 @@ static meshsync_status bundle_put_all(struct msy_bundle *bundle, struct msy_stre
     status = bundle_put_vector(bundle);
     status = status == MESHSYNC_OK ? msy_bundle_put_tag_requests(bundle, txn, pins.space) : status;
     if (status == MESHSYNC_OK) {
+        status = msy_bundle_put_claim(bundle, txn, pins.space);
+        status =
+            status != MESHSYNC_OK || bundle->buf.len > 0 ? bundle_emit(bundle, status) : status;
+    }
+    if (status == MESHSYNC_OK) {
         const meshsync_bytes missing = bundle->job->missing;
         status =
             msy_file_write(&bundle->file, missing.data, missing.len, bundle->at, bundle->error);
@@ -467,16 +473,17 @@ static meshsync_status bundle_finish(struct msy_bundle *bundle)
 static meshsync_status bundle_fill(struct msy_bundle *bundle, meshsync_space *space,
                                    struct msy_bundle *base, struct msy_bundle_crypt *crypt)
 {
-    struct msy_store_txn *txn = NULL;
+    meshsync_snapshot *state = NULL;
     struct msy_stream stream;
     struct msy_vector after;
     bundle->at = BUNDLE_HEADER_BYTES;
     memcpy(bundle->info.space, space->id, sizeof bundle->info.space);
     memcpy(bundle->info.maker, space->node->id, sizeof bundle->info.maker);
-    meshsync_status status = msy_node_begin_read(space->node, &txn, bundle->error);
+    meshsync_status status = msy_snapshot_new(space, NULL, &state, bundle->error);
     if (status != MESHSYNC_OK) {
         return status;
     }
+    struct msy_store_txn *txn = state->txn;
     msy_stream_init(&stream, bundle->alloc);
     msy_vector_init(&after, bundle->alloc);
     stream.space = msy_space_in(txn, space->number);
@@ -498,36 +505,11 @@ static meshsync_status bundle_fill(struct msy_bundle *bundle, meshsync_space *sp
         status = status == MESHSYNC_OK ? status : bundle_unreadable(bundle, status);
         memcpy(bundle->info.digest, digest.digest, sizeof digest.digest);
     }
-    msy_node_end_read(txn);
+    status = status == MESHSYNC_OK ? bundle->job->select(bundle->job->user, state, base) : status;
+    msy_snapshot_free(state);
     msy_vector_fini(&after);
     msy_stream_fini(&stream);
     return status == MESHSYNC_OK ? bundle_finish(bundle) : status;
-}
-
-/* Fails if the bundle `base` was created by a revoked device. The new bundle would be a reply to
- * `base`, and would give the revoked device the space's data. */
-static meshsync_status bundle_check_maker(const struct msy_bundle *base,
-                                          const meshsync_space *space)
-{
-    struct msy_store_txn *txn = NULL;
-    uint8_t key[MESHSYNC_NODE_ID_BYTES];
-    bool is_revoked = false;
-    meshsync_status status = msy_node_begin_read(space->node, &txn, base->error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_device_is_revoked(space->node, txn, msy_space_in(txn, space->number),
-                                   base->info.maker, key, &is_revoked);
-    msy_node_end_read(txn);
-    if (status != MESHSYNC_OK) {
-        return bundle_unreadable(base, status);
-    }
-    return !is_revoked
-               ? MESHSYNC_OK
-               : msy_fail(base->error, MESHSYNC_E_REFUSED,
-                          "the base was made by %016llx, which was removed from \"%s\": use a "
-                          "member's request, or have an administrator grant that device a role",
-                          (unsigned long long)msy_get_be64(key), space->name);
 }
 
 meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const char *base,
@@ -549,7 +531,7 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
         status = bundle_base(&theirs, base, space);
         if (status == MESHSYNC_OK &&
             memcmp(theirs.info.maker, space->node->id, sizeof theirs.info.maker) != 0) {
-            status = bundle_check_maker(&theirs, space);
+            status = msy_bundle_check_maker(&theirs, space, job->secrecy == MESHSYNC_ARCHIVE_AUDIT);
         }
     }
     if (status == MESHSYNC_OK) {
@@ -558,7 +540,7 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
     if (status == MESHSYNC_OK) {
         struct msy_bundle_crypt crypt = {.at = 0};
         status = bundle_fill(&bundle, space, &theirs, &crypt);
-        status = status == MESHSYNC_OK ? job->written(job->user, &bundle, &theirs) : status;
+        status = status == MESHSYNC_OK ? job->written(job->user, &bundle) : status;
         status = msy_bundle_encrypt_end(&crypt, &bundle, status);
         status = msy_file_finish(&bundle.file, path, status, error);
     }

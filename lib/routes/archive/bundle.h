@@ -24,8 +24,10 @@ struct msy_bundle_job {
     bool has_files;         /* This node has a content store for the space. */
     bool has_tail;          /* Contents follow the checksum. */
     meshsync_bytes missing; /* Encoded MISSING messages. */
+    /* Called with the state that the written changes lead to. */
+    meshsync_status (*select)(void *user, meshsync_snapshot *state, struct msy_bundle *base);
     /* Called after the checksum is written, and after the changes are applied. */
-    meshsync_status (*written)(void *user, struct msy_bundle *bundle, struct msy_bundle *base);
+    meshsync_status (*written)(void *user, struct msy_bundle *bundle);
     meshsync_status (*applied)(void *user, struct msy_bundle *bundle, meshsync_space *space);
     void *user;
 };

@@ -16,6 +16,7 @@ enum {
     BUNDLE_VERSION_COMPRESSED = 5,
     BUNDLE_VERSION_COMPRESSED_TAIL = 6,
     BUNDLE_MESSAGE_MISSING = 144,
+    BUNDLE_MESSAGE_CLAIM = 145,
     BUNDLE_HEADER_BYTES = 128,
     BUNDLE_MAGIC_BYTES = 16,
     /* Offsets of the header's fields. All other bytes are zero. */

@@ -12,7 +12,7 @@
 #include "files/series.h"
 #include "node/other_members.h"
 
-/* Maximum number of references that are selected for one bundle. Each takes 52 bytes of memory. */
+/* Maximum number of references that are selected for one bundle. Each takes 56 bytes of memory. */
 #define MSY_BUNDLE_CONTENTS_MAX (1u << 25)
 
 enum { SELECTION_STALL_MS = 3000 };
@@ -96,6 +96,7 @@ static void selection_drop_duplicates(struct msy_selection *selection)
         if (memcmp(items[i].root, items[kept - 1].root, MSY_ROOT_BYTES) != 0) {
             items[kept++] = items[i];
         }
+        items[kept - 1].is_due |= items[i].is_due;
     }
     qsort(items, kept, sizeof *items, selection_by_order);
     selection->items.len = kept * sizeof *items;
@@ -221,7 +222,9 @@ static meshsync_status selection_check(const struct msy_selection *selection, st
         return status;
     }
     const bool is_own = memcmp(sibling.device, archive->node->id, sizeof sibling.device) == 0;
-    if (!is_own && duty == SELECTION_IF_OWN) {
+    /* msy_selection_note_missing() reports a file that was replaced since the state was read. */
+    if ((!is_own && duty == SELECTION_IF_OWN) ||
+        (selection->state != NULL && info.was_replaced && !info.is_live)) {
         return status;
     }
     status = msy_working_files_find(archive, &store, &info);
@@ -236,6 +239,48 @@ static meshsync_status selection_check(const struct msy_selection *selection, st
         (archive->elsewhere == NULL || archive->elsewhere->has_listed_tier || !info.has_extents);
     status = !asks ? status : selection_fetch(archive, reference, &has_arrived);
     return status == MESHSYNC_OK && !has_arrived ? msy_files_archive_lost(archive, place) : status;
+}
+
+/* Marks the last item. A file that was replaced before this look is no longer live. */
+static meshsync_status selection_mark_due(struct msy_selection *selection,
+                                          const struct msy_content_root *root)
+{
+    struct msy_selected *items = (void *)selection->items.data;
+    struct msy_cstore_info info;
+    if (selection->state == NULL || !(selection->checks || selection->fetches)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_cstore_info(selection->store, root, &info);
+    items[selection->items.len / sizeof *items - 1].is_due =
+        status == MESHSYNC_OK &&
+        (info.has_copies || (info.flags & MSY_CSTORE_KEEP) != 0 || info.is_pinned ||
+         selection->fetches || (info.was_replaced && !info.is_live));
+    return status;
+}
+
+meshsync_status msy_selection_note_missing(const struct msy_selection *selection, size_t index,
+                                           const struct msy_content_root *root)
+{
+    const struct msy_selected *items = (const void *)selection->items.data;
+    struct msy_files_archive *archive = selection->archive;
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    struct msy_cstore_info info;
+    if (!items[index].is_due) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_cstore_info(selection->store, root, &info);
+    status = status == MESHSYNC_OK ? msy_cstore_use_next(selection->store, root, &use) : status;
+    if (msy_files_ended(status) != MESHSYNC_OK) {
+        return status;
+    }
+    if (status != MESHSYNC_OK || !info.is_live) {
+        msy_files_archive_add_changed(archive, status == MESHSYNC_OK ? &use.place : NULL);
+        return MESHSYNC_OK;
+    }
+    /* The edit of a folder's file may not be committed yet. */
+    return msy_files_archive_spares(archive, &info, &use.place)
+               ? MESHSYNC_OK
+               : msy_files_archive_check_lacking(archive, selection->store, &info);
 }
 
 static meshsync_status selection_visit(void *user, struct msy_view *view,
@@ -259,6 +304,8 @@ static meshsync_status selection_visit(void *user, struct msy_view *view,
         status = status == MESHSYNC_OK && selects
                      ? msy_selection_add(selection, &reference.root, &selection_no_base)
                      : status;
+        status = status == MESHSYNC_OK && selects ? selection_mark_due(selection, &reference.root)
+                                                  : status;
     }
     return msy_files_ended(status);
 }
@@ -266,8 +313,9 @@ static meshsync_status selection_visit(void *user, struct msy_view *view,
 static meshsync_status selection_scan(struct msy_selection *selection, const char *tag)
 {
     struct msy_reference_scan scan = {.key_len = 0};
-    meshsync_snapshot *snapshot = NULL;
-    meshsync_status status = msy_references_open(selection->space, tag, &snapshot);
+    meshsync_snapshot *snapshot = selection->state;
+    meshsync_status status =
+        snapshot == NULL ? msy_references_open(selection->space, tag, &snapshot) : MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
         return tag != NULL && msy_references_unreadable(status) ? MESHSYNC_OK : status;
     }
@@ -277,7 +325,10 @@ static meshsync_status selection_scan(struct msy_selection *selection, const cha
         msy_store_release(snapshot->txn, mark);
         status = msy_references_scan(&scan, &snapshot->view, selection_visit, selection);
     }
-    msy_snapshot_free(snapshot);
+    if (selection->state == NULL) {
+        msy_snapshot_free(snapshot);
+    }
+    selection->state = NULL;
     selection_drop_duplicates(selection);
     return msy_files_ended(status);
 }
@@ -318,9 +369,13 @@ static meshsync_status selection_scan_all(struct msy_selection *selection)
     return msy_files_ended(status);
 }
 
-meshsync_status msy_selection_add_new(struct msy_selection *selection,
+meshsync_status msy_selection_add_new(struct msy_selection *selection, meshsync_snapshot *state,
                                       const struct msy_vector *theirs)
 {
+    if (state != NULL) {
+        msy_references_show_all(state);
+    }
+    selection->state = state;
     selection->theirs = theirs;
     return selection_scan_all(selection);
 }
@@ -338,7 +393,7 @@ meshsync_status msy_selection_check_all(struct msy_files_archive *archive, struc
         status = selection_find_duty(&selection, &info, &duty);
     }
     /* Only the references tell who wrote an absent content. */
-    status = status == MESHSYNC_OK ? msy_selection_add_new(&selection, &nothing) : status;
+    status = status == MESHSYNC_OK ? msy_selection_add_new(&selection, NULL, &nothing) : status;
     msy_selection_fini(&selection);
     return msy_files_ended(status);
 }

@@ -10,6 +10,7 @@ struct msy_selected {
     uint8_t root[MSY_ROOT_BYTES];
     uint32_t order; /* Keys and stored bytes tend to have the same order, so it is kept. */
     uint32_t base;  /* 0, or the position in `bases` counted from 1. */
+    bool is_due;    /* The bundle's state refers to it, and it was not merely cache here. */
 };
 
 struct msy_selection {
@@ -22,6 +23,7 @@ struct msy_selection {
     bool fetches;                    /* Instead, they are fetched while they are written. */
     bool is_alone;                   /* The space has no other member. */
     const struct msy_vector *theirs; /* NULL while selecting missing contents. */
+    meshsync_snapshot *state;        /* That of a bundle, while it is scanned; or NULL. */
 };
 
 /* Set the first three members before. */
@@ -33,10 +35,13 @@ meshsync_status msy_selection_add(struct msy_selection *selection,
                                   const struct msy_content_root *base);
 /* Each of these two adds contents and then drops duplicates: the wanted ones that this node lacks,
  * or the live and tagged ones with a reference that `theirs` does not cover. The second fails
- * if this node lacks one of those that it should have. */
+ * if this node lacks one of those that it should have. Its `state` is NULL for the current one. */
 meshsync_status msy_selection_add_missing(struct msy_selection *selection);
-meshsync_status msy_selection_add_new(struct msy_selection *selection,
+meshsync_status msy_selection_add_new(struct msy_selection *selection, meshsync_snapshot *state,
                                       const struct msy_vector *theirs);
+/* Reports a selected content that could not be written, as a gap or a failure, if it is due. */
+meshsync_status msy_selection_note_missing(const struct msy_selection *selection, size_t index,
+                                           const struct msy_content_root *root);
 /* Fails like msy_selection_add_new() for all contents of archive->space. */
 meshsync_status msy_selection_check_all(struct msy_files_archive *archive,
                                         struct msy_cstore *store);
