@@ -2,12 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests the kept records with which release 0.6 protects data: the restore of a token, a backup's
 relay flag, withdrawn tickets, an erasure's copies and marks, a folder's holds, a push's
-reservation, a share's files, a sink's pending reset and a large dead letter. Release 0.5 wrote the
-parts that are named after it. With --keep, this build writes them into tests/vectors instead.
+reservation, a share's files, a sink's pending reset, a large dead letter, and the receipts for
+delivered files. Release 0.5 wrote the parts that are named after it. With --keep, this build writes
+them into tests/vectors instead. The receipts have their own archive, and --keep-receipts.
 
 Some records hold absolute paths, so the test mounts a directory of its own at a fixed path. Its
 clock starts a year after the archive's date.
-usage: kept_defaults.py [--keep]"""
+usage: kept_defaults.py [--keep | --keep-receipts]"""
 
 import json
 import os
@@ -15,6 +16,7 @@ import shutil
 import subprocess
 import sys
 import tarfile
+from collections.abc import Callable
 from pathlib import Path
 from unittest import mock
 
@@ -30,6 +32,7 @@ from test_kept_store import event
 from test_restore import accepted
 
 KEPT = Path(releases.ROOT, "tests/vectors/defaults-0.6.tar.xz")
+RECEIPTS = Path(releases.ROOT, "tests/vectors/file-receipts-1.txz")
 TOP = Path("/var/local")
 MESSAGE = "".join(f"{block:04}" * 1000 for block in range(75))  # 0.5 kept 64 KiB of a message.
 
@@ -283,23 +286,58 @@ def check_connectors(checks: Checks, place: Place) -> None:
     node.kill()
 
 
-def keep() -> None:
+def write_receipts(place: Place) -> None:
+    """The hub has the changes of both jobs, but the file of only one."""
+    hub = node_in(place, "receiver")
+    hub.must("space", "create", "s")
+    for name in "delivered", "undelivered":
+        job = node_in(place, name)
+        job.must("space", "join", invite(hub))
+        hub.start()
+        job.must("sync", "--peer", hub.listen)
+        write_files({f"{name}-files/file": name * 30_000})
+        job.must("folder", "add", "s", TOP / f"{name}-files", "--collection", name)
+        job.must("folder", "sync", "s")
+        if name == "undelivered":
+            hub.must("content", "want", "s", "none")
+            job.start(peers=[hub.listen])
+            job.must("wait", "s", "--peers", "1", "--no-content")
+            job.stop()
+        else:
+            job.must("sync", "--peer", hub.listen)
+        hub.stop()
+    shutil.rmtree(hub.folder)
+
+
+def check_receipts(checks: Checks, place: Place) -> None:
+    for name, code in ("delivered", 0), ("undelivered", 5):
+        job = node_in(place, name)
+        job.must("folder", "add", "s", TOP / f"{name}-files", "--collection", name)
+        job.must("folder", "sync", "s")
+        told = job.run("space", "leave", "s")
+        checks.that(told.code == code and ("only copy of files" in told.err) == (code != 0),
+                    f"only a receipt lets a node leave offline: {name}", told)
+
+
+def keep(kept: Path, *writers: Callable[[Place], None]) -> None:
     with Place("defaults") as place:
-        for write in (write_reservation, write_tokens, write_tickets, write_erasures, write_folder,
-                      write_connectors, write_share):
+        for write in writers:
             write(place)
-    with tarfile.open(KEPT, "w:xz") as archive:
+    with tarfile.open(kept, "w:xz") as archive:
         for path in sorted(TOP.iterdir()):
             if path.suffix not in (".conf", ".log"):
                 archive.add(path, path.name)
 
 
 def test(checks: Checks) -> None:
-    subprocess.run(["tar", "-xpof", KEPT, "-C", TOP], check=True)
+    for kept in KEPT, RECEIPTS:
+        subprocess.run(["tar", "-xpof", kept, "-C", TOP], check=True)
     with Place("defaults") as place, mock.patch.dict(os.environ, clock_of(KEPT, 1)):
         for check in (check_tokens, check_tickets, check_erasures, check_folder, check_reservation,
                       check_connectors, check_share):
             check(checks, place)
+    with Place("receipts") as place, mock.patch.dict(os.environ, clock_of(RECEIPTS, 1)):
+        check_receipts(checks, place)
 
 
 def enter_own_mount() -> None:
@@ -316,6 +354,9 @@ if __name__ == "__main__":
     if "MESHSYNC_OWN_MOUNT" not in os.environ:
         enter_own_mount()
     if sys.argv[1:] == ["--keep"]:
-        keep()
+        keep(KEPT, write_reservation, write_tokens, write_tickets, write_erasures, write_folder,
+             write_connectors, write_share)
+    elif sys.argv[1:] == ["--keep-receipts"]:
+        keep(RECEIPTS, write_receipts)
     else:
         main(test)
