@@ -52,7 +52,8 @@ class Frozen(Mapping[str, Any]):
     vector column has the shape (rows, *shape). Text, JSON, decimals and nested values are objects.
 
     A missing float is NaN, and a missing object is None. Any other column that has missing values
-    is a masked array.
+    is a masked array in memory. Integers and booleans then become floats, or objects if a float
+    would round them. filled() keeps the type.
     """
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
@@ -233,10 +234,17 @@ class Frozen(Mapping[str, Any]):
 
 
 def _masked(values: np.ndarray[Any, Any], present: np.ndarray[Any, Any]) -> np.ndarray[Any, Any]:
+    """np.asarray() and most libraries drop a mask, so no value may lie beneath it."""
     import numpy as np
 
     mask = np.zeros(values.shape, bool)
     mask[~present] = True
+    if values.dtype.kind in "Mm":
+        values = np.where(mask, np.array("NaT", values.dtype), values)
+    else:
+        exact = max(int(values.max(initial=0)), -int(values.min(initial=0))) <= 2**53
+        values = np.array(values, float if exact else object)
+        values[mask] = np.nan if exact else None
     masked: Any = np.ma.MaskedArray
     found: np.ndarray[Any, Any] = masked(values, mask)
     return found

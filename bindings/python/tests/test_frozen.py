@@ -178,6 +178,16 @@ def test_missing_integers_are_masked(space):
             frozen.filled("a", value)
 
 
+def test_no_value_lies_beneath_a_mask(space):
+    table = space.table("t", {"n": "i8", "large": "u8", "ok": "bool", "day": "date"})
+    table.update(x={"n": -2**53, "large": 2**53 + 1, "ok": False, "day": date(1970, 1, 1)}, y={})
+    frozen = freeze(table)
+    np.testing.assert_equal(np.asarray(frozen["n"]), [-2**53, np.nan])
+    np.testing.assert_equal(np.asarray(frozen.matrix("bool")), [[0], [np.nan]])
+    assert np.asarray(frozen["large"]).tolist() == [2**53 + 1, None]
+    assert np.asarray(frozen["day"]).tolist() == [date(1970, 1, 1), None]
+
+
 @pytest.fixture
 def frozen(space, tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
