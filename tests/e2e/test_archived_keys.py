@@ -128,7 +128,7 @@ meshsync_bytes next_piece(meshsync_bytes *rest)
 
 
 def agrees_with_zlib(checks: Checks, place: Place) -> None:
-    includes = [f"-I{Path(ROOT, name)}" for name in ("include", "lib/foundation", "lib/directories")]
+    includes = [f"-I{ROOT}/{name}" for name in ("include", "lib/foundation", "lib/directories")]
     subprocess.run(["cc", "-std=gnu2x", "-O1", "-shared", "-fPIC", *includes, "-xc", "-", "-o",
                     place.path("inflate.so")], input=FEEDER.encode(), check=True)
     library = ctypes.CDLL(place.path("inflate.so"))

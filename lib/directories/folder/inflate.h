@@ -15,7 +15,7 @@ enum {
     MSY_INFLATE_TABLE_BITS = 10 /* Longer codes are rare, and each block must fill the table. */
 };
 
-/* Returns the next piece of input, which must stay valid until the next call, or none at the end. */
+/* Returns the next piece of input, which stays valid until the next call, or none at the end. */
 typedef meshsync_bytes (*msy_inflate_input_fn)(void *user);
 
 struct msy_inflate_code {

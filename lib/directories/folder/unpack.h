@@ -12,14 +12,14 @@ enum { MSY_UNPACK_START_BYTES = 2048 };
 
 struct msy_unpack {
     struct msy_alloc *alloc;
-    /* Gets the first START_BYTES of a file, or all of a shorter one. Returns true to end the search. */
+    /* Gets the first START_BYTES of a file, or all of a shorter one. True ends the search. */
     bool (*is_wanted)(meshsync_bytes start);
     meshsync_status (*tick)(void *user); /* An error ends the search. */
     void *user;
 };
 
 /* Searches an open file (a descriptor or handle) without moving its offset. Returns E_EXISTS for a
- * wanted file, after wiping the buffers, and E_LIMIT if the file nests or expands beyond the limits.
+ * wanted file, after wiping the buffers, and E_LIMIT if the file nests or expands too far.
  * Damage or a failed read only ends the affected archive. */
 meshsync_status msy_unpack_search(const struct msy_unpack *unpack, int file);
 
