@@ -221,6 +221,8 @@ class Mesh:
 
     def check(self):
         self.sync()
+        if self.was_revoked:  # That has closed the ticket.
+            self.ticket = self.spaces[0].invite()
         self.join(3)
         members = [0, 1, 3] if self.revoked else [0, 1, 2, 3]
         for _ in range(30):  # Expiries and erasures commit in the background.
