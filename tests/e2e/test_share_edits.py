@@ -192,12 +192,49 @@ def restored_before_a_join(checks, a, b, reader=None):
     a.start("run", "--shares", "--listen", address)
     until(lambda: os.path.exists(address[5:]), 30)
     b.run("clone", ticket, "t.csv", "--peer", address)
+    if reader:
+        until(lambda: a.run("space", "caught-up", "t").code == 0, 30)
+        refused(checks, reshare(a, "id,x,y", "1,10,2"), "sync with device")
+        a.must("space", "caught-up", "t", "--assume")
     checks.that(until(lambda: reshare(a, "id,x,y", "1,10,2").code == 0, 30), "it catches up")
     checks.equal(table(a), ["id,x,y", "1,20,2"], "the later edit stays")
 
 
 def restored_with_a_reader(checks, a, b):
     restored_before_a_join(checks, a, b, Machine(a.place, "reader"))
+
+
+def restored_beside_an_outdated_member(checks, a, b):
+    outdated = Machine(a.place, "outdated")
+    a.write("t.csv", "id,x,y\n1,1,1\n")
+    node, ticket = a.serve(*SHARE)
+    for member in b, outdated:
+        member.must("clone", ticket, "t.csv")
+    a.must("backup", a.home / "saved")
+    reshare(a, "id,x,y", "1,10,1", "2,2,2")
+    b.must("clone", ticket, "t.csv")
+    node.stop()
+    patch(b, "1", '{"x":20}')
+    b.must("del", "t", "t", "2")
+    restore(a)
+    address = f"unix:{a.place.path('a.sock')}"
+    a.start("run", "--shares", "--listen", address)
+    until(lambda: os.path.exists(address[5:]), 30)
+    outdated.run("clone", ticket, "t.csv", "--peer", address)
+    checks.that(until(lambda: a.run("space", "caught-up", "t").code == 0, 30), "it catches up")
+    rows = "id,x,y", "1,10,2", "2,2,2"
+    refused(checks, reshare(a, *rows), "may have lost edits", "sync with device", "--assume")
+    b.run("clone", ticket, "t.csv", "--peer", address)
+    checks.that(until(lambda: reshare(a, *rows).code == 0, 30), "it has heard from everyone")
+    checks.equal(table(a), ["id,x,y", "1,20,2"], "the colleague's edits stay")
+
+
+def ids_stay_text(checks, a, _):
+    a.write("t.csv", "id,x\n1.1,a\n1.10,b\n")
+    a.serve(*SHARE[:-1])
+    a.write("t.csv", "id,x\n1.1,a\n")
+    a.must("share", *SHARE[:-1])
+    checks.equal(a.must("export", "t", "t").one()["key"], "1.1", "the key keeps its type")
 
 
 def restored_reverts(checks, a, b):
@@ -318,7 +355,8 @@ def damaged_file(checks, a, b):
 def test(checks):
     for case in (both_edit, edited_copy, lasting_base, restored_sharer, restored_writer,
                  restored_before_a_join, restored_with_a_reader, restored_reverts, stale_columns,
-                 times_become_text, erased_rows, damaged_file):
+                 restored_beside_an_outdated_member, ids_stay_text, times_become_text, erased_rows,
+                 damaged_file):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("share-edits") as place:
                 case(checks, Machine(place, "a"), Machine(place, "b"))

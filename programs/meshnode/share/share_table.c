@@ -121,7 +121,7 @@ bool share_may_have_lost(const meshsync_catch_up *gap, const struct file_record 
 }
 
 /* Edits that the node has sent and lost would be written again, beside later edits of others. */
-static int edits_check_gap(struct table_share *share, const struct file_record *last)
+static int edits_check_gap(struct table_share *share, const struct file_record *last, bool is_owner)
 {
     struct sharing *sharing = share->sharing;
     struct cli_context *ctx = sharing->ctx;
@@ -130,15 +130,20 @@ static int edits_check_gap(struct table_share *share, const struct file_record *
     share->may_have_lost = share_may_have_lost(&gap, last);
     /* The members and tickets of a backup do not show that no writer has joined since. */
     const bool is_alone = share->may_have_lost && gap.route == MESHSYNC_ROUTE_ALONE;
-    if (status != MESHSYNC_OK || (gap.caught_up != 0 && !is_alone) ||
+    /* The members that have answered may be as outdated as the backup. A clone has heard from the
+     * owner, through whom the others sync. */
+    const bool awaits = is_owner && share->may_have_lost && gap.unheard[0] != '\0' &&
+                        gap.route != MESHSYNC_ROUTE_ASSUMED &&
+                        edits_find_writer(ctx, NULL) != MESHSYNC_E_END;
+    if (status != MESHSYNC_OK || (gap.caught_up != 0 && !is_alone && !awaits) ||
         cli_given(&ctx->args, CLI_OPT_OVERWRITE)) {
         return sharing_check(sharing, status);
     }
     return cli_fail(ctx, MESHSYNC_E_STATE,
                     "this node may have lost edits of the file that others already have; "
-                    "let it sync with another member first, as under 'meshnode run "
-                    "--shares', or if there is none, run 'meshnode space caught-up %s --assume'",
-                    meshsync_space_name(ctx->space));
+                    "let it sync with %s first, as under 'meshnode run "
+                    "--shares', or if that is gone, run 'meshnode space caught-up %s --assume'",
+                    awaits ? gap.unheard : "another member", meshsync_space_name(ctx->space));
 }
 
 /* Tells the loader that the file may have been applied again after the version `since`, and that it
@@ -460,7 +465,7 @@ static int edits_share(struct table_share *share, bool is_edited, const struct f
     int code = edits_open(share, sharing->ctx->args.argv[0], io_input(&sharing->ctx->io));
     share->file.options.lineage = &lineage;
     code = code == CLI_EXIT_DONE ? sharing_check(sharing, source_mark(sharing, &marks)) : code;
-    code = code == CLI_EXIT_DONE ? edits_check_gap(share, last) : code;
+    code = code == CLI_EXIT_DONE ? edits_check_gap(share, last, true) : code;
     code = code == CLI_EXIT_DONE ? edits_prepare_base(share, is_edited) : code;
     code = code == CLI_EXIT_DONE ? edits_plan(share) : code;
     code = code == CLI_EXIT_DONE ? edits_load(share) : code;
@@ -570,7 +575,7 @@ int share_table_send(struct sharing *sharing, int fd, const char *version, uint6
     share.file.load.exported = false;
     share.file.options.lineage = &lineage;
     share.file.options.base_version = version;
-    code = code == CLI_EXIT_DONE ? edits_check_gap(&share, last) : code;
+    code = code == CLI_EXIT_DONE ? edits_check_gap(&share, last, false) : code;
     code = code == CLI_EXIT_DONE ? sharing_check(sharing, edits_find_last_load(&share, version))
                                  : code;
     if (code == CLI_EXIT_DONE && (share.may_have_lost || share.load[0] != '\0')) {

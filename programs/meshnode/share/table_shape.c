@@ -34,8 +34,12 @@ static void shape_note(void *user, const struct column *column)
     const meshsync_table_info *stored = &shape->file->load.table;
     const meshsync_column *key = shape_lookup(stored->key, stored->key_count, column->name);
     if (column->key) {
+        /* Fractions may be ids, so a key of text stays one. */
+        const bool stays =
+            key != NULL && key->type.kind == MESHSYNC_KIND_STR &&
+            (column->type.kind == MESHSYNC_KIND_F8 || column->type.kind == MESHSYNC_KIND_DECIMAL);
         shape->has_other_types |=
-            key != NULL && memcmp(&key->type, &column->type, sizeof key->type) != 0;
+            key != NULL && !stays && memcmp(&key->type, &column->type, sizeof key->type) != 0;
         return;
     }
     char *name = shape->count < FILE_COLUMNS_MAX ? strdup(column->name) : NULL;
