@@ -316,6 +316,7 @@ COMMANDS = {
             "quote": Option("none", "double", "single", data='key,value\nk1,"x"\n'),
             "short-rows": Option(data="key,value\nk1\n"),
             "all-rows": Option(data="# c\nkey,value\n#k,1\n"),
+            "skip-headers": Option(data="key,value\nk1,x\nkey,value\n"),
             "spreadsheet": Option(data='key,value\nk1,"=""007"""\n'),
             "replace": Option(data="key,value\nk1,x\nk1,y\n"),
             "list": Option("a", "b", "c", base="import s r - --format json --key id",
@@ -581,7 +582,7 @@ COMMANDS["share"] = Command("share absent", {
     **borrowed("folder add", "work-dir"),
     **HOSTING, **borrowed("import", "key format encoding separator decimal skip-lines comment "
                                     "quote short-rows list duplicates skip-missing-keys missing "
-                                    "date-order spreadsheet all-rows"),
+                                    "date-order spreadsheet all-rows skip-headers"),
     **borrowed("run", "http"), "read-key": PUSHED_NAME, "revoke-key": PUSHED_NAME,
     "write": Option(shown_by=SHARING), "overwrite": Option(shown_by=SHARING), **SENDING_EDITS,
     "expires": replace(SPAN, shown_by=SHARING),

@@ -148,8 +148,11 @@ def by_itself(checks, place):
         node.run("collection", "s", "c", "--type", "register")
         checks.that(node.start(), "it starts")
         keys = [f"{drawn.getrandbits(60):x}" for _ in range(100000)]
-        rows = "".join(f'{{"key":"{key}","value":"{"x" * 100}"}}\n' for key in keys)
-        done = node.run("import", "s", "c", place.write("rows.jsonl", rows))
+        rows = [f'{{"key":"{key}","value":"{"x" * 100}"}}\n' for key in keys]
+        for at in range(0, len(rows), 1000):  # The copy of a large input would take free space.
+            done = node.run("import", "s", "c", "-", data="".join(rows[at:at + 1000]))
+            if done.code != 0:
+                break
         checks.that("is full" in done.err, f"{size} MiB are full", done)
         for key in keys[:3]:
             done = node.run("del", "s", "c", key)

@@ -466,10 +466,10 @@ def bad_imports(case, space):
         error = case.fails(2, "MESHSYNC_E_INVALID", "import", space, "bad",
                            case.place.write(name, text), *more, says=says)
         if len(text) > 1000 and "line 1" in says:
-            kept = "nothing was written" if "--key" in more else "1,000 rows"
+            kept = "nothing was written" if "--key" in more else "no row was committed"
             case.checks.that(kept in error.get("message", ""), f"{name}: what is there", error)
     scanned = case.node.json("scan", space, "bad").lines()
-    case.checks.equal(len(scanned), 1000, "the values before an error are there, in whole commits")
+    case.checks.equal(len(scanned), 0, "no value precedes an error")
     case.fails(2, "MESHSYNC_E_INVALID", "import", space, "bad", case.place.write("x.txt", ""),
                says="--format")
     case.fails(1, "MESHSYNC_E_NOT_FOUND", "import", space, "bad", case.place.path("none.json"))

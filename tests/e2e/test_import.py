@@ -3,6 +3,7 @@
 """Tests that import finds the header below titles and comments, reads stray quotes, names the
 option that resolves an ambiguous table, and rejects or warns about options that do not apply."""
 
+import json
 import os
 
 from support import Place, main
@@ -34,7 +35,17 @@ TABLES = (
     ("comment that quotes the header", "# columns: n,id\nn,id\n1,a\n2,b\n", (), ROWS),
     ("the same without a space", "#n,id\nn,id\n1,a\n2,b\n", (), ROWS),
     ("comment that names the key", "# sorted by n,id\n" + TABLE, (), ROWS),
-    ("header repeated without spaces", "id, n\na, 1\nid,n\nb,2\n", (), ROWS),
+    ("header repeated without spaces", "id, n\na, 1\nid,n\nb,2\n", ("--skip-headers",), ROWS),
+    ("row like the header", "id,n\na,x\nid,n\n", (), "line 3: this line may be a repeated header"),
+    ("the same, confirmed", "id,n\na,x\nid,N\n", ("--all-rows",), {**item("x"), "id": {"n": "N"}}),
+    ("wider header below", "id,n\n" + "a,1\n" * 50 + "id,n,m\n", ("--skip-headers",), "line"),
+    ("one column with its name", "id\na\nid\n", ("--skip-lines", "0"), {"a": {}, "id": {}}),
+    ("the same, skipped", "id\na\nid\nb\n", ("--skip-lines", "0", "--skip-headers"), COLUMN),
+    ("blank keys in quotes", 'id,n\n" ",\n,\n"",\na,1\n', (),
+     {" ": {"n": None}, "": {"n": None}, **item(1)}),
+    ("empty row, all in quotes", '"id","n"\n"a","1"\n"",""\n"b","2"\n', (), ROWS),
+    ("empty string or empty row", 'id\na\n""\n', (), "line 3: this line may be an empty row"),
+    ("the same, confirmed", 'id\na\n\n""\n', ("--all-rows",), {"a": {}, "": {}}),
     ("header that starts with #", "# title\n#n,id\n1,a\n", (), {"a": {"#n": 1}}),
     ("column named #", "#,id\n1,id\n", (), {"id": {"#": 1}}),
     ("key named with its #", "# title\n#id,n\na,1\n", (), "the columns are '#id', 'n'"),
@@ -96,7 +107,7 @@ TABLES = (
      {"id": {"n": "x"}, **item("1")}),
     ("value that is the name", "id,n\na,id\n", (), item("id")),
     ("unnamed first column", ",id\n0,id\n", (), {"id": {"": 0}}),
-    ("header repeated in quotes", 'id,n\na,1\n\n"ID","N"\nb,2\n', (), ROWS),
+    ("header repeated in quotes", 'id,n\na,1\n\n"ID","N"\nb,2\n', ("--skip-headers",), ROWS),
     ("header like a comment", "# of items,id\n3,Id\n", (), {"Id": {"# of items": 3}}),
     ("the same above text", "# of items,id\nthree,Id\n", (), "--skip-lines 0 if this"),
     ("header like prose", "n, id\n1,id\n", (), {"id": {"n": 1}}),
@@ -138,12 +149,62 @@ WARNINGS = (
     ("x.json", '[{"id":1}]', ("--list", "nope"), "--list has no effect"),
 )
 
+# A user's members that have the names of meshnode's own, but not their form or their company.
+MEMBERS = (
+    {"error": "timeout"}, {"error": None}, {"row": 7}, {"row": {"line": 7}}, {"context": "test"},
+    {"siblings": ["Ada"]}, {"unpacked": True}, {"conflict": "Korea"}, {"conflicts": 2},
+    {"types": ["a"]}, {"types": {"n": "big"}}, {"type": "admin"}, {"other": 1},
+    {"conflict": False, "context": "test"}, {"conflict": False, "unpacked": {}},
+    {"conflict": False, "context": "test", "siblings": ["Ada"]})
+
+
+def members(checks, files):
+    """No member of a line is dropped, and what meshnode prints about a value is accepted."""
+    node = files.node
+
+    def load(name, data, *options):
+        return node.run("import", "s", name, "-", *options, data=data)
+
+    def refused(name, data, says, *options):
+        answer = load(name, data, *options)
+        checks.that(answer.code == 2 and says in answer.err, data[-99:], answer)
+
+    plain, maps, counters = files.fresh(), files.fresh("map"), files.fresh("counter")
+    node.run("collection", "s", "typed", "--key", "id:str", "--columns", "n:i8")
+    for more in MEMBERS:
+        line = json.dumps({"key": "k", "value": {"n": 1}, **more})
+        for name, says in (plain, "line 1: "), (maps, "--key FIELD"), ("typed", "line 1"):
+            refused(name, line, says)
+    refused(counters, '{"key":"k","value":1,"type":"visit"}', '"type" is not')
+    refused(plain, '{"key":"k","value":1,"type":"nil"}', "must be null")
+    refused(plain, ",key,value\n,a,1\nnote,b,2\n", "line 3: field 1", "--format", "csv")
+    refused(plain, "key,value\na,1\nkey,value\n", "line 3: this line may be", "--format", "csv")
+    good = "".join(f'{{"key":"k{i}","value":1}}\n' for i in range(1500))
+    refused(plain, good + '{"key":"k","value":"","type":"bytes","error":"damaged"}',
+            'line 1501: "error" may report')
+    checks.equal([files.held(name) for name in (plain, maps, counters)], [{}] * 3, "no writes")
+    load("kept", '{"key":"k","value":1,"error":"timeout"}', "--key", "key")
+    checks.equal(files.held("kept"), {"k": {"value": 1, "error": "timeout"}}, "the remedy")
+
+    node.run("collection", "s", "fields", "--type", "register", "--fields", "n:i8")
+    for name in "fields", plain:
+        done = load(name, '{"key":"a","value":{"n":1}}\n{"key":"b","value":2}\n'
+                          '{"key":"c","value":{"b64":"gaFuAw"},"type":"msgpack"}\n'
+                          '{"key":"d","value":{"row":[4],"version":1},"type":"row"}')
+        checks.equal(done.code, 0, done.err)
+        for lines in (node.run("export", "s", name).out,
+                      node.run("scan", "s", name, "--json").out,
+                      "".join(node.run("get", "s", name, key, "--json").out for key in "abcd")):
+            copy = files.fresh()
+            checks.equal((load(copy, lines).err, len(files.held(copy))), ("", 4), lines)
+
 
 def test(checks):
     with Place("import") as place:
         files = Files(checks, place)
         node = files.node
         node.start()
+        members(checks, files)
         for title in TITLES:
             for table, rows in ((TABLE, ROWS), ("id\na\nb\n", COLUMN)):
                 files.check(f"{title[:30]!r} above {table!r}", place.write("x.csv", title + table),
@@ -153,7 +214,7 @@ def test(checks):
         files.check("one column of a .tsv", place.write("x.tsv", "Title\nid\na, b\n"),
                     ("--key", "id"), {"a, b": {}})
         for option in (("--skip-lines", "1"), ("--comment", "#"), ("--quote", "none"),
-                       ("--short-rows",), ("--all-rows",)):
+                       ("--short-rows",), ("--all-rows",), ("--skip-headers",)):
             files.check(f"{option} with jsonl", place.write("x.jsonl", "{}"), option, "with csv")
         for line, says in (("// rows", "no comments"), ('{"key":"a","value":NaN}', "no NaN")):
             files.check(line, place.write("x.jsonl", line), (), says)

@@ -103,7 +103,7 @@ TABLES = (
     ("one key twice, let be", table((("a1", "x", "x", "x", "false"), *ROWS)), ("--replace",),
      WANTED),
     ("tables put together", b"\xef\xbb\xbf" + table(ROWS[:2]).encode() + b"\xef\xbb\xbf" +
-     table(ROWS[2:]).encode(), (), WANTED),
+     table(ROWS[2:]).encode(), ("--skip-headers",), WANTED),
     ("key behind 4,000 columns", "".join(
         ",".join([f"{cell}{i:016}" for i in range(4000)] + [end]) + "\n"
         for cell, end in (("c", "id"), ("v", "a1"))), ("--replace",),

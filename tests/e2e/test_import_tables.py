@@ -122,7 +122,7 @@ def plain_values(checks, files):
     node, name = files.node, files.fresh()
     lines = "".join(f'{{"key":"k{i}","value":1,"error":2}}\n' for i in range(1500))
     answer = node.run("import", "s", name, "-", data=lines)
-    checks.that(answer.code == 2 and "line 1: the member 'error'" in answer.err, "unknown", answer)
+    checks.that(answer.code == 2 and 'line 1: "error" is neither' in answer.err, "unknown", answer)
     lines = lines.replace(',"error":2', "")
     result = node.json("import", "s", name, "-", data=lines).one()
     checks.equal(result["transactions"], 2, "the transactions")
@@ -130,9 +130,11 @@ def plain_values(checks, files):
     node.run("import", "s", fields, "-",
              data='{"key":"k","value":{"a":"x"}}\n{"key":"l","value":{}}')
     node.run("collection", "s", fields, "--fields", "a:i8")
-    for reader in (("get", "s", name, "k1"), ("scan", "s", name), ("export", "s", fields)):
+    for reader in (("get", "s", name, "k1"), ("scan", "s", name)):
         answer = node.run("import", "s", files.fresh(), "-", data=node.json(*reader).out)
         checks.equal((answer.code, answer.err), (0, ""), f"the members of {reader[0]}")
+    answer = node.run("import", "s", files.fresh(), "-", data=node.json("export", "s", fields).out)
+    checks.that(answer.code == 2 and "could not be read" in answer.err, "a misfit row", answer)
     node.run("undo", "s", "--load", result["load"])
     checks.equal(files.held(name), {}, "undo reverts every transaction")
     answer = node.run("import", "s", name, "-", "--update", data=lines)

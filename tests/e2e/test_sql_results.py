@@ -112,7 +112,7 @@ def new_tables(site):
                                   f"table {at} from {writer[0]} as {form}")
                 site.checks.equal(texts(site, f"n{at}_{way}"), texts(site, f"n{at}"), "text")
     for query, first in (("SELECT 1 AS id, 1.50 AS p, 'x' AS t", 'id,"p",t\r\n1,1.50,x\r\n'),
-                         ("SELECT 1.50 AS p", "p\r\n1.50\r\n")):
+                         ("SELECT 1.50 AS p", '"p"\r\n1.50\r\n')):
         site.checks.equal(site.run("sql", "s", query, "--format", "csv").raw.decode(), first, query)
     site.fails("--format jsonl", "sql", "s", "SELECT '1,234' AS a", "--format", "csv")
     mixed = site.run("sql", "s", "SELECT 1 AS id, 7 AS c UNION ALL SELECT 2, 'x'",
@@ -158,6 +158,41 @@ def unmarked_numbers(site):
                               ("", before, len(rows)), "the table itself takes the file")
 
 
+def chosen_keys(site):
+    """Any column of a result can be chosen as the key. It keeps its values, or is refused."""
+    def column(query):
+        rows = site.run("sql", "s", query, "--json").one()["rows"]
+        return sorted(repr(row[0]) for row in rows)
+
+    kept = [("f8", [0.1, 2.0, -10.25, 0.1 + 0.2]), ("f8", [1e22, 1.5]), ("f8", [1e-7, 1.234]),
+            ("f8", ["-Infinity", 1.5]), ("f4", [0.5, 10.0]), ("decimal(9,2)", ["1.50", "10.05"]),
+            ("str", ["1.5", "2.5"]), ("str", ["1.10", "2.50"]), ("str", ["[1]", "[2]"]),
+            *((kind, VALUES[kind]) for kind in ("bool", "i8", "time_ns", "time_of_day",
+                                                "duration", "local_time_ns")),
+            ("date", ["2026-07-01"]), ("bytes", ["_wA", "YQ"])]
+    refused = [("list[i8]", [[1, 2], [3]]), ("list[str]", [["a"]]), ("json", [1, "1"]),
+               ("struct[a:i8]", [{"a": 1}]), ("f8", ["NaN", 1.5])]
+    fill(site, "k", kept + refused, formats=())
+    for at, (kind, values) in enumerate(kept + refused):
+        ways = [("csv", "c", ", id", ()), ("jsonl", "c", ", id", ())]
+        if kind.startswith(("f8", "decimal")):
+            ways += [("csv", "c", "", ()), ("csv", "a b", ", id", ()),
+                     ("csv", "c", ", 0.5 AS d", ()),
+                     ("csv", "c", ", id", ("--separator", ";", "--decimal", ","))]
+        for way, (form, name, others, options) in enumerate(ways):
+            query = f'SELECT c{at} AS "{name}"{others} FROM k WHERE c{at} IS NOT NULL'
+            data = site.run("sql", "s", query, "--format", form, *options).raw
+            said = load(site, f"k{at}_{way}", form, data, "--key", name, *options)
+            if at < len(kept) or not said:
+                site.checks.equal(said or column(f'SELECT "{name}" FROM k{at}_{way}'),
+                                  column(query), f"{values} as a key: {data}")
+    load(site, "numbers", "csv", site.run("sql", "s", "SELECT value AS c FROM json_each('[1,2.5]')",
+                                          "--format", "csv").raw, "--key", "c")
+    site.checks.equal(column("SELECT c FROM numbers"), ["1.0", "2.5"], "integers among floats")
+    site.checks.that("last zero" in load(site, "numbers", "csv", "c\n2.50\n"), "a possible id")
+    site.checks.equal(load(site, "numbers", "csv", "c\n2.50\n", "--decimal", "."), "", "a number")
+
+
 def foreign(site):
     """Files of other programs, and the types that their column c gets."""
     for at, (form, data, wanted) in enumerate((
@@ -178,7 +213,8 @@ def foreign(site):
         load(site, f"f{at}", form, data, "--key", "id")
         site.checks.equal(site.run("sql", "s", f"DESCRIBE f{at}", "--json").one()["rows"][1][-1],
                           wanted, data)
-    for at, keys in enumerate((["1.10", "2.5"], ["1.23457E+11", "7"])):
+    for at, keys in enumerate((["1.10", "2.5"], ["1.23457E+11", "7"], ["1", "1.1"],
+                               ["2301.10000", "2301.12345"])):
         load(site, f"ids{at}", "csv", "\n".join(["id", *keys]), "--key", "id")
         site.checks.equal([key for key, _ in site.rows(f"ids{at}")], keys, "ids stay text")
     for says, data in (
@@ -227,6 +263,7 @@ def test(checks):
         round_trips(site)
         new_tables(site)
         unmarked_numbers(site)
+        chosen_keys(site)
         foreign(site)
         nested(site, api)
 

@@ -133,6 +133,7 @@ static bool load_parse_input(struct load_call *call, size_t index, struct file_i
     PyObject *comments = NULL;
     const char *separator = NULL, *quote = NULL, *spool_key = NULL;
     int format = 0, tabs = 0, sheet = 0, short_rows = 0, all_rows = 0, spreadsheet = 0;
+    int skip_headers = 0;
     long long skip_lines = 0, spool_size = 0;
     Py_ssize_t key_len = 0;
     PyObject *file = PyObject_CallFunction(call->open_file, "n", (Py_ssize_t)index);
@@ -141,10 +142,11 @@ static bool load_parse_input(struct load_call *call, size_t index, struct file_i
     }
     Py_XDECREF(call->opened);
     call->opened = file;
-    if (!PyArg_ParseTuple(file, "iz#LippzzsLO!spppzz", &input->fd, &spool_key, &key_len,
+    if (!PyArg_ParseTuple(file, "iz#LippzzsLO!sppppzz", &input->fd, &spool_key, &key_len,
                           &spool_size, &format, &tabs, &sheet, &input->encoding, &input->list,
                           &separator, &skip_lines, &PyTuple_Type, &comments, &quote, &short_rows,
-                          &all_rows, &spreadsheet, &input->name, &input->partition)) {
+                          &all_rows, &skip_headers, &spreadsheet, &input->name,
+                          &input->partition)) {
         return false;
     }
     input->spool_key = (meshsync_bytes){(const uint8_t *)spool_key, (size_t)key_len};
@@ -160,6 +162,7 @@ static bool load_parse_input(struct load_call *call, size_t index, struct file_i
                                 .tabs = tabs,
                                 .short_rows = short_rows,
                                 .all_rows = all_rows,
+                                .skip_headers = skip_headers,
                                 .spreadsheet = spreadsheet,
                                 .quote_given = quote[0] != '\0',
                                 .literal = strcmp(quote, "none") == 0};

@@ -49,6 +49,7 @@ class FileOptions(TypedDict, total=False):
     quote: Literal["double", "none"] | None
     short_rows: bool
     all_rows: bool
+    skip_headers: bool
     spreadsheet: bool
     list: str | None
     sheet: str | int | None
@@ -73,6 +74,7 @@ class TextFile(NamedTuple):
     quote: str
     short_rows: bool
     all_rows: bool
+    skip_headers: bool
     spreadsheet: bool
     name: str | None
     partition: str | None
@@ -103,9 +105,10 @@ class Files(NamedTuple):
 _VALUES = {"decimal", "date_order", "missing"}
 _OPTIONS = {  # The options of each format. The C reader numbers the first three.
     "csv": _VALUES | {"encoding", "separator", "skip_lines", "comment", "quote", "short_rows",
-                      "all_rows", "spreadsheet"},
+                      "all_rows", "skip_headers", "spreadsheet"},
     "json": _VALUES | {"encoding", "list"}, "jsonl": _VALUES | {"encoding"},
-    "xlsx": _VALUES | {"sheet", "skip_lines", "all_rows"}, "parquet": set(), "arrow": set(),
+    "xlsx": _VALUES | {"sheet", "skip_lines", "all_rows", "skip_headers"},
+    "parquet": set(), "arrow": set(),
     "delta": {"version"}}
 _EXTENSIONS = {"csv": "csv", "tsv": "csv", "tab": "csv", "json": "json", "jsonl": "jsonl",
                "ndjson": "jsonl"}
@@ -252,6 +255,7 @@ def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions) ->
         "double" if sheet else options.get("quote") or "",
         sheet or _arguments.flag("short_rows", options.get("short_rows", False)),
         _arguments.flag("all_rows", options.get("all_rows", False)),
+        _arguments.flag("skip_headers", options.get("skip_headers", False)),
         _arguments.flag("spreadsheet", options.get("spreadsheet", False)), None, None)
 
 

@@ -255,8 +255,9 @@ class LoadMixin(_core.Table):
             **options: `why`, `job`, `run`, `inputs` and `notes` for each transaction, as in
                 Space.txn(). For files, also `format`, `encoding`, `separator`, `decimal`,
                 `date_order`, `missing`, `skip_lines`, `comment`, `quote`, `short_rows`,
-                `all_rows`, `spreadsheet`, `list` and `sheet`, as in the guide to loading data. For
-                a Delta table, `version`. For an s3:// URL, `storage_options`, as in publish().
+                `all_rows`, `skip_headers`, `spreadsheet`, `list` and `sheet`, as in the guide to
+                loading data. For a Delta table, `version`. For an s3:// URL, `storage_options`, as
+                in publish().
         """
         return self._load(frame, key, options, mode=mode, duplicates=duplicates,
                           missing_keys=missing_keys, add_columns=add_columns, progress=progress,

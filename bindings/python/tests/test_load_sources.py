@@ -37,8 +37,9 @@ def test_typed_sources_agree_on_a_key(space, value, key, other):
             table.load(io.StringIO(f"id,v\n{other},1\n"), key="id")
     table.load(io.StringIO(f"id,v\n{other},1\n"), key="id", rewrite=is_respelled)
     assert set(table) == {key, other}
-    for source in *sources(id=value, v=1), io.StringIO(f"id,v\n{other},1\n"):
+    for source in sources(id=value, v=1):
         typed.load(source)
+    typed.load(io.StringIO(f"id,v\n{other},1\n"), decimal=None if is_respelled else ".")
     assert list(typed) == [value]
 
 

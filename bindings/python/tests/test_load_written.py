@@ -111,6 +111,14 @@ def test_a_total_is_refused_unless_it_is_confirmed(space, write):
     assert len(space.create_table("t", path, key="id", all_rows=True)) == 3
 
 
+def test_a_repeated_header_is_never_skipped_on_a_guess(space, tmp_path):
+    (path := tmp_path / "a.csv").write_text("id,n\na,1\nid,n\nb,2\n")
+    with pytest.raises(ms.Invalid, match="line 3: .*skip_headers.*all_rows"):
+        space.create_table("t", path, key="id")
+    assert list(space.create_table("t", path, key="id", skip_headers=True)) == ["a", "b"]
+    assert list(space.create_table("u", path, key="id", all_rows=True)) == ["a", "b", "id"]
+
+
 def test_a_struct_may_have_long_integers_beside_floats(space, write):
     table = created(space, write, "a.jsonl", ['{"a":0.5,"n":1,"s":"x"}'])
     later = '{"a":0.25,"n":9007199254740993,"s":"0.66666666666666666667"}'

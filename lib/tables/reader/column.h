@@ -44,6 +44,7 @@ struct notation {
     char separator;             /* The CSV separator. */
     bool empty_strings;         /* True if "" is an empty string and not a missing value. */
     bool idle_quotes;           /* True if the file has quotes that neither protect nor mark. */
+    bool sheet;                 /* True for a worksheet, in which only numbers have `point`. */
     bool quotes_text;           /* True if all text is in quotes, as R writes it. */
 };
 
@@ -87,10 +88,12 @@ struct column {
     bool has_zoned, has_local; /* True if a time has an offset, or has none. */
     bool has_marked;           /* True if the current file has a value in quotes, as in "7". */
     bool has_stated;           /* True if a CSV header says that the numbers are decimals. */
+    bool has_quoted_name;      /* True if a CSV header shows that the file quotes text keys. */
     bool has_nested;           /* True if a field has FIELD_NESTED_MARK. */
     struct column_sample ambiguous, mixed;
     struct column_sample local;     /* A time without an offset. */
     struct column_sample comma;     /* A number that has a comma, in the current file. */
+    struct column_sample list;      /* A list in a CSV file. */
     struct column_sample padded;    /* A number such as 1.10. */
     struct column_sample shortened; /* An array that was printed without its middle. */
     struct column_sample nonfinite; /* A JSON string such as "NaN". */
@@ -144,6 +147,8 @@ void column_observe_quotes(struct column *column, struct notation *notation,
                            const struct field *field);
 /* The member of a JSON row that states the types of columns. */
 #define FIELD_TYPES_NAME "meshsync.types"
+/* Returns true for an object whose members all name a type, as an export states them. */
+bool json_states_types(json_t *types);
 /* Returns 1 for text in quotes that it does not need, -1 for a word without quotes, and else 0. */
 int field_quoting(const struct field *field, const struct notation *notation);
 /* Returns the meshsync_kind of the cells that column_convert() makes. */
@@ -179,6 +184,9 @@ bool field_is_shortened(const struct field *field);
 /* Rewrites a number that uses the given decimal separator as meshsync_cell_parse() takes it. */
 bool number_to_json(const char *text, size_t len, char decimal,
                     char json[CELL_NUMBER_BYTES_MAX + 1]);
+/* Returns true for an integer of up to 15 digits without a plus, a leading zero or a separator.
+ * Most numbers are such, and every notation reads them alike. */
+bool number_is_whole(const char *text, size_t len, int64_t *value);
 /* A double preserves this many decimal digits. */
 enum { NUMBER_EXACT_DIGITS = 15 };
 /* Says how a double holds a finite JSON number. */

@@ -30,6 +30,9 @@ bool field_is_missing(const struct field *field, const struct notation *notation
     if (field->len == 0) {
         return typed || (field->form == FIELD_TEXT && !notation->empty_strings);
     }
+    if (notation->missing == NULL && text[0] >= '0' && text[0] <= '9') {
+        return false; /* No usual marker starts with a digit. */
+    }
     const size_t len = markers != NULL ? cell_trim(&text, field->len) : 0;
     for (; markers != NULL && *markers != NULL; markers++) {
         if (len > 0 && (*markers)[0] == text[0] && strlen(*markers) == len &&
@@ -75,6 +78,23 @@ static bool number_is_simple(const char *text, size_t len, char decimal)
     }
     return len > sign && len < CELL_NUMBER_BYTES_MAX &&
            (text[sign] != '0' || len == sign + 1 || text[sign + 1] == '.');
+}
+
+bool number_is_whole(const char *text, size_t len, int64_t *value)
+{
+    const size_t sign = text[0] == '-' ? 1 : 0;
+    int64_t size = 0;
+    if (len == sign || len > NUMBER_EXACT_DIGITS || (text[sign] == '0' && len > 1)) {
+        return false;
+    }
+    for (size_t i = sign; i < len; i++) {
+        if (text[i] < '0' || text[i] > '9') {
+            return false;
+        }
+        size = size * 10 + (text[i] - '0');
+    }
+    *value = sign > 0 ? -size : size;
+    return true;
 }
 
 bool number_to_json(const char *text, size_t len, char decimal,
@@ -151,7 +171,7 @@ static const char *convert_loss(const struct column *column, const struct field 
                "column "
                "as str and set widen";
     }
-    if (!column->derived || strpbrk(number, "NI") != NULL) {
+    if (!column->derived || column->key || strpbrk(number, "NI") != NULL) {
         return NULL;
     }
     const char *exponent = strpbrk(number, "eE");
@@ -165,8 +185,18 @@ static const char *convert_loss(const struct column *column, const struct field 
                                                                           : NULL;
 }
 
-static bool convert_number(struct column *column, const struct field *field, meshsync_cell *cell,
-                           const char **hint)
+/* Returns true for a key such as 1.10, which would replace the row of 1.1. */
+static bool convert_is_padded_key(const struct column *column, const struct field *field,
+                                  const char *number)
+{
+    const char *point = column->key && column->derived ? strchr(number, '.') : NULL;
+    const size_t places = point != NULL ? strlen(point + 1) : 0;
+    return field->form == FIELD_TEXT && places > 1 && point[places] == '0' &&
+           strpbrk(point, "eE") == NULL;
+}
+
+static bool convert_number(struct column *column, const struct notation *notation,
+                           const struct field *field, meshsync_cell *cell, const char **hint)
 {
     char number[CELL_NUMBER_BYTES_MAX + 1];
     const bool integer = column->type.kind <= MESHSYNC_KIND_U8;
@@ -177,6 +207,11 @@ static bool convert_number(struct column *column, const struct field *field, mes
     if (column->key && integer && field->form != FIELD_NUMBER &&
         (strlen(number) != field->len || memcmp(number, field->text, field->len) != 0)) {
         *hint = "keys are not reinterpreted, so write the plain number or use a text key";
+        return false;
+    }
+    if (notation->decimal == 0 && convert_is_padded_key(column, field, number)) {
+        *hint = "a float would lose its last zero, so use a text key, or confirm that it is a "
+                "number with " OPTION("decimal .");
         return false;
     }
     const char *loss = convert_loss(column, field, number);
@@ -524,7 +559,7 @@ static bool convert_value(struct column *column, const struct notation *notation
             *hint = "it has no unit, so write seconds as 1.5s; in SQL, select \"NAME:text\" || 's'";
         }
         return text && convert_parse(column, trimmed.text, trimmed.len, cell);
-    default: return convert_number(column, &trimmed, cell, hint);
+    default: return convert_number(column, notation, &trimmed, cell, hint);
     }
 }
 
@@ -564,8 +599,14 @@ int32_t column_convert(struct column *column, const struct notation *notation,
         column->key
             ? "correct the key"
             : "correct it, or name it with " OPTION("missing TEXT") " if it marks a missing value";
+    int64_t whole = 0;
     if (convert_is_missing(column, notation, field)) {
         *cell = (meshsync_cell){.name = NULL};
+        return MESHSYNC_REASON_NONE;
+    }
+    if (column_cell_kind(column) == MESHSYNC_KIND_I8 && field->form != FIELD_STRING &&
+        number_is_whole(field->text, field->len, &whole)) {
+        *cell = (meshsync_cell){.type = column->type, .integer = whole};
         return MESHSYNC_REASON_NONE;
     }
     if (convert_value(column, notation, field, cell, &hint)) {

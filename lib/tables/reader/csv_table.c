@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "reader/column.h"
 #include "reader/input_budget.h"
 
 #define SKIP_LINES OPTION("skip-lines %" PRIu64)
@@ -34,6 +35,7 @@ static const char *table_name(struct csv_table *table, const struct text *field,
         return "out of memory";
     }
     table->names[table->count++] = name;
+    table->has_bare_name |= !field->quoted && name_shows_contrast(name);
     if (len > 0 && json_object_get(seen, name) != NULL) {
         (void)snprintf(table->message, sizeof table->message,
                        "the header names a column twice: '%.64s'", name);
@@ -238,11 +240,24 @@ static const char *table_header(struct csv_table *table, struct byte_reader *byt
 static bool table_repeats(const struct csv_table *table)
 {
     const struct csv_reader *csv = &table->csv;
-    bool same = table->count > 1 && csv->fields_count >= table->count;
+    bool same = csv->fields_count >= table->count;
     for (size_t i = 0; i < table->count && same; i++) {
         same = cell_is(csv->fields[i].data, csv->fields[i].len, table->names[i]);
     }
-    return same;
+    return same && csv_blank(csv, table->count);
+}
+
+/* Spreadsheets write an empty row as a line of separators. Blanks in quotes are values, unless the
+ * file has all its text in quotes. */
+static bool table_is_empty(const struct csv_table *table)
+{
+    const struct csv_reader *csv = &table->csv;
+    const bool shows_quotes = table->has_bare_name || table->count == 1;
+    bool empty = csv_blank(csv, 0);
+    for (size_t i = 0; empty && shows_quotes && i < csv->fields_count; i++) {
+        empty = !csv->fields[i].quoted;
+    }
+    return empty;
 }
 
 /* Returns a message for a record with the wrong number of fields. `mark` is the prefix that makes
@@ -317,6 +332,16 @@ static const char *table_row(struct csv_table *table)
             mark);
         return table->message;
     }
+    /* Programs write "" for any value that would leave a line empty. */
+    if (table->count == 1 && csv->fields[0].len == 0 && !table->options->all_rows) {
+        return "this line may be an empty row, a missing value or an empty string: remove it, or "
+               "add " OPTION("all-rows") " to load it";
+    }
+    /* In a list of words, one may well be the name of the list. */
+    if (table->count > 1 && !table->options->all_rows && table_repeats(table)) {
+        return "this line may be a repeated header or a row: add " OPTION(
+            "skip-headers") " to skip such lines, or " OPTION("all-rows") " to load them";
+    }
     const char *problem = table_check_quotes(table);
     if (problem != NULL || !csv_pad(csv, table->count)) {
         return problem != NULL ? problem : BUDGET_MESSAGE;
@@ -339,11 +364,10 @@ int csv_table_next(struct csv_table *table, const char **problem)
         for (size_t i = 0; table->options->spreadsheet && i < csv->fields_count; i++) {
             sheet_read_field(&csv->fields[i]);
         }
-        /* Spreadsheets write an empty row as a line of separators. */
-        if (csv_blank(csv, 0)) {
+        if (table_is_empty(table)) {
             continue;
         }
-        if (!table_repeats(table)) {
+        if (!table->options->skip_headers || !table_repeats(table)) {
             *problem = table_row(table);
             return *problem == NULL ? 1 : -1;
         }

@@ -15,15 +15,16 @@ struct csv_options {
     const char *key; /* A column that the header has. If NULL, it has "key" and "value". */
     const char *comments[CSV_COMMENTS_MAX + 1]; /* Prefixes of comment lines, NULL-terminated. */
     uint64_t skip_lines;
-    char separator;   /* 0 to detect it. */
-    bool keyless;     /* True if no column is known, so that the first record is the header. */
-    bool pinned;      /* True if the user gave skip_lines. */
-    bool tabs;        /* True if the file name suggests tabs rather than commas. */
-    bool short_rows;  /* True if rows may omit their last fields. */
-    bool all_rows;    /* True if rows that resemble comments or totals are data. */
-    bool quote_given; /* True if the user chose the value of `literal`. */
-    bool literal;     /* True if quotes are ordinary characters. */
-    bool spreadsheet; /* True to decode formulas with sheet_read_field(). */
+    char separator;    /* 0 to detect it. */
+    bool keyless;      /* True if no column is known, so that the first record is the header. */
+    bool pinned;       /* True if the user gave skip_lines. */
+    bool tabs;         /* True if the file name suggests tabs rather than commas. */
+    bool short_rows;   /* True if rows may omit their last fields. */
+    bool all_rows;     /* True if rows that resemble comments, headers or totals are data. */
+    bool skip_headers; /* True to skip the lines that repeat the header. */
+    bool quote_given;  /* True if the user chose the value of `literal`. */
+    bool literal;      /* True if quotes are ordinary characters. */
+    bool spreadsheet;  /* True to decode formulas with sheet_read_field(). */
 };
 
 struct csv_table {
@@ -39,6 +40,7 @@ struct csv_table {
     unsigned quoted_fields; /* Counts up to 2. */
     const char *mark;       /* That of the comments above the header, or NULL. */
     bool has_words;         /* True if a row so far does not start with a digit. */
+    bool has_bare_name;     /* True if the header shows that its writer does not quote all text. */
     bool exported;          /* True if the header has the columns key, value and type. */
     char message[2 * CELL_MESSAGE_BYTES + CSV_COLUMNS_BYTES];
 };

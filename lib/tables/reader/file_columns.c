@@ -106,6 +106,8 @@ static void load_add_key(struct load *load, const char *name, size_t part, bool 
                                                              : NULL);
     column->key = true;
     column->escaped = escaped;
+    column->derived =
+        part < table->key_count && table->exact != 0 && column->type.kind == MESHSYNC_KIND_F8;
 }
 
 /* Creates the column of a name, and that of the key if `part` is not negative. */
@@ -288,6 +290,13 @@ static bool load_observe(struct load *load)
     notation->idle_quotes = load->rows.header_quoted || load->file->input.csv.spreadsheet;
     /* As field_quoting() gives it for the whole file. One word without quotes decides. */
     int quoting = load->rows.header_quoted ? 0 : -1;
+    notation->sheet = load->file->input.sheet;
+    for (size_t i = 0; i < load->count; i++) {
+        const size_t at = load->sources[i];
+        load->columns[i].has_quoted_name |=
+            at < load->rows.table.count &&
+            (load->rows.header_marked || load->rows.table.csv.fields[at].quoted);
+    }
     load->totals = (struct totals){.rows = 0};
     while (file_next_row(load)) {
         const size_t count = load->count;

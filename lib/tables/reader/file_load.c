@@ -83,7 +83,7 @@ static const char *load_unwrap(void *user, json_t **row)
     json_t *value = json_object_get(*row, "value");
     const json_t *due = json_object_get(*row, "due_ms");
     json_t *types = json_object_get(*row, "types");
-    const size_t members = 2U + (json_integer_value(due) > 0) + json_is_object(types);
+    const size_t members = 2U + (json_integer_value(due) > 0) + json_states_types(types);
     const bool wrapped = json_is_object(value) && json_object_size(*row) == members;
     const bool column = json_object_get(load->declared, "value") != NULL;
     load->due_ms = 0;

@@ -101,15 +101,15 @@ static void rows_note_quotes(struct file_rows *rows)
 {
     const struct csv_table *table = &rows->table;
     const struct notation notation = {.separator = table->csv.separator};
-    bool contrast = false;
+    const bool contrast = table->has_bare_name;
     bool idle = false;
     for (size_t i = 0; i < table->count; i++) {
         const struct text *name = &table->csv.fields[i];
         const struct field field = {name->data, name->len, FIELD_TEXT, .quoted = name->quoted};
-        contrast |= !name->quoted && name_shows_contrast(table->names[i]);
         idle |= name->quoted && (name->len == 0 || field_has_optional_quotes(&field, &notation));
     }
     rows->header_quoted = idle && !contrast;
+    rows->header_marked = idle;
     for (size_t i = 0; contrast && !rows->cursor.input->sheet && i < table->count; i++) {
         const struct text *name = &table->csv.fields[i];
         rows->stated[i] = name->quoted && name_is_plain(name->data, name->len, notation.separator);

@@ -56,6 +56,7 @@ struct file_rows {
     size_t count;
     uint64_t line, inner_breaks;
     bool header_quoted;            /* True if all names that could show otherwise have quotes. */
+    bool header_marked;            /* True if a name has quotes that it does not need. */
     bool stated[FILE_COLUMNS_MAX]; /* As in struct field. */
     bool by_line;                  /* The file has JSON lines. */
     json_t *partition;             /* The columns that the file's folders name. */

@@ -18,12 +18,15 @@ enum trait {
     TRAIT_CLOCK = 32,
     TRAIT_NANOS = 64,
     TRAIT_NOT_NS = 128,
-    TRAIT_NOT_LIST = 256,    /* A decimal comma that cannot separate two numbers. */
-    TRAIT_NOT_VERSION = 512, /* A number that is not of the form 3.10. */
-    TRAIT_ZERO_MINOR = 1024, /* A number such as 3.05, which few versions resemble. */
-    TRAIT_RESPELLED = 2048,  /* A number that is not written as its type would write it. */
-    TRAIT_PRINTED = 4096,    /* A float with more digits than an export would write. */
-    TRAIT_EXPONENT = 8192    /* A number such as 1.5e+0, which no id resembles. */
+    TRAIT_NOT_LIST = 256,       /* A decimal comma that cannot separate two numbers. */
+    TRAIT_NOT_VERSION = 512,    /* A number that is not of the form 3.10. */
+    TRAIT_ZERO_MINOR = 1024,    /* A number such as 3.05, which few versions resemble. */
+    TRAIT_RESPELLED = 2048,     /* A number that is not written as its type would write it. */
+    TRAIT_PRINTED = 4096,       /* A float with more digits than an export would write. */
+    TRAIT_EXPONENT = 8192,      /* A number such as 1.5e+0, which no id resembles. */
+    TRAIT_NOT_AS_FLOAT = 16384, /* A key that is not written as a float would be. */
+    TRAIT_NOT_AS_DECIMAL =
+        32768 /* A key that is not written as a decimal of its column would be. */
 };
 
 enum { DECIMAL_DIGITS_MAX = 38, AMOUNT_PLACES_MAX = 8 };
@@ -134,16 +137,59 @@ static void infer_places(struct column *column, const char *number)
     column->scale = after > column->scale ? after : column->scale;
 }
 
+/* Ids such as 2301.10000 must keep their spelling, so only a type that writes the same digits may
+ * take a key. Call this before infer_places(). */
+static unsigned infer_key_traits(const struct column *column, const struct notation *notation,
+                                 const struct field *field, const char *number)
+{
+    const char *point = strchr(number, '.');
+    const size_t places = point != NULL ? strlen(point + 1) : 0;
+    const bool has_comma = notation->decimal == ',' && memchr(field->text, ',', field->len) != NULL;
+    const bool is_text =
+        (notation->sheet && !field->point) || field_has_optional_quotes(field, notation);
+    if (is_text || strlen(number) != field->len ||
+        (!has_comma && strcmp(number, field->text) != 0)) {
+        return TRAIT_NOT_AS_FLOAT | TRAIT_NOT_AS_DECIMAL;
+    }
+    const bool is_float =
+        places == 1 || (places > 1 && point[places] != '0') || strpbrk(number, "NI") != NULL;
+    const bool is_even = places > 0 && (column->values == 0 || (int64_t)places == column->scale);
+    return strpbrk(number, "eE") != NULL
+               ? TRAIT_NOT_AS_FLOAT | TRAIT_NOT_AS_DECIMAL
+               : (is_float ? 0U : TRAIT_NOT_AS_FLOAT) | (is_even ? 0U : TRAIT_NOT_AS_DECIMAL);
+}
+
+/* Does what infer_number() would for a field that number_is_whole() accepts, but faster. */
+static void infer_whole(struct column *column, const struct field *field, int64_t value)
+{
+    const int64_t digits = (int64_t)field->len - (value <= 0);
+    if (!column->declared) {
+        const unsigned traits = TRAIT_PLAIN | (value < 0 ? TRAIT_NOT_U8 : 0);
+        column->traits[0] |= traits;
+        column->traits[1] |= traits;
+        column->whole_digits = digits > column->whole_digits ? digits : column->whole_digits;
+    }
+    totals_add_whole(&column->tally, value, field->len - (value < 0));
+}
+
 /* Each of these functions returns the readings that the value allows. It sets *differs if they
  * give different results. */
-static unsigned infer_number(struct column *column, const char *text, size_t len, bool *differs)
+static unsigned infer_number(struct column *column, const struct notation *notation,
+                             const struct field *field, bool *differs)
 {
+    const char *text = field->text;
+    const size_t len = field->len;
     char numbers[2][CELL_NUMBER_BYTES_MAX + 1];
     const size_t sign = text[0] == '-' ? 1 : 0;
     const bool padded =
         len > sign + 1 && text[sign] == '0' && strchr(".,eE", text[sign + 1]) == NULL;
     const bool dangling = text[len - 1] == '.' || text[len - 1] == ',';
     unsigned allowed = 0;
+    int64_t whole = 0;
+    if (!column->key && number_is_whole(text, len, &whole)) {
+        infer_whole(column, field, whole);
+        return column->readings & READ_NUMBER;
+    }
     if (!column->declared && (padded || dangling || text[0] == '+')) {
         return 0;
     }
@@ -151,8 +197,10 @@ static unsigned infer_number(struct column *column, const char *text, size_t len
         if ((column->readings & ((unsigned)READ_POINT << i)) != 0 &&
             number_to_json(text, len, ".,"[i], numbers[i])) {
             allowed |= (unsigned)READ_POINT << i;
-            column->traits[i] |= column->declared ? 0 : infer_traits(text, len, numbers[i]);
             if (!column->declared) {
+                column->traits[i] |=
+                    infer_traits(text, len, numbers[i]) |
+                    (column->key ? infer_key_traits(column, notation, field, numbers[i]) : 0);
                 infer_places(column, numbers[i]);
             }
         }
@@ -246,10 +294,10 @@ static unsigned infer_readings(struct column *column, const struct notation *not
     const bool string = field->form == FIELD_STRING;
     unsigned allowed = 0;
     if ((column->readings & READ_NUMBER) != 0 && (text || field->form == FIELD_NUMBER)) {
-        allowed = infer_number(column, field->text, field->len, differs);
+        allowed = infer_number(column, notation, field, differs);
         allowed &= field->point && *differs ? READ_POINT : READ_NUMBER;
     } else if ((column->readings & READ_NUMBER) != 0 && string && column->declared) {
-        allowed = infer_number(column, field->text, field->len, differs);
+        allowed = infer_number(column, notation, field, differs);
     }
     if (allowed == 0 && (column->readings & READ_DATE) != 0 && (text || string)) {
         allowed = infer_date(column, notation, field, differs);
@@ -344,14 +392,15 @@ void column_observe(struct column *column, const struct notation *notation,
     if (trimmed.len == 0) {
         return;
     }
-    const bool padded_key = column->key && !column->declared && trimmed.len < field->len;
+    const bool padded_key =
+        column->key && !column->declared && trimmed.len < field->len && !field_is_nested(field);
     column->readings &= trimmed.len < field->len ? ~(unsigned)READ_BYTES : READ_ANY;
     const unsigned allowed =
         padded_key ? 0 : column->readings & infer_readings(column, notation, &trimmed, &differs);
     /* In a declared column, a value that allows no reading fails when it is converted. */
     column->readings = allowed == 0 && column->declared ? column->readings : allowed;
     if ((allowed & READ_NUMBER) != 0 && field->form == FIELD_TEXT &&
-        (!column->declared || column->derived)) {
+        (!column->declared || (column->derived && !column->key))) {
         infer_doubts(column, field, line);
     }
     if ((allowed & READ_DATE) != 0 && column->has_local) {
@@ -359,6 +408,9 @@ void column_observe(struct column *column, const struct notation *notation,
     }
     if (allowed == READ_LIST && field->form == FIELD_TEXT && field_is_shortened(&trimmed)) {
         infer_sample(&column->shortened, field, line);
+    }
+    if (allowed == READ_LIST && field->form == FIELD_TEXT && column->key) {
+        infer_sample(&column->list, field, line);
     }
     if (differs) {
         infer_sample(&column->ambiguous, field, line);
@@ -375,9 +427,10 @@ void column_observe(struct column *column, const struct notation *notation,
 static int32_t infer_number_kind(const struct column *column, unsigned reading)
 {
     const unsigned traits = column->traits[reading == READ_COMMA ? 1 : 0];
-    /* Ids such as 2301.10000 must keep their spelling. */
-    const bool alters_key = column->key && (traits & (TRAIT_FLOAT | TRAIT_RESPELLED)) != 0 &&
-                            (traits & (TRAIT_EXPONENT | TRAIT_PRINTED)) != TRAIT_EXPONENT;
+    const bool is_float = (traits & TRAIT_PRINTED) == 0 &&
+                          ((traits & TRAIT_EXPONENT) != 0 || (traits & TRAIT_NOT_AS_FLOAT) == 0);
+    const bool alters_key =
+        column->key && (traits & (TRAIT_FLOAT | TRAIT_RESPELLED)) != 0 && !is_float;
     if (((traits & TRAIT_PLAIN) == 0 || alters_key) && column->forms != 1U << FIELD_NUMBER) {
         return 0;
     }
@@ -410,9 +463,10 @@ static bool infer_may_be_versions(const struct column *column, const struct nota
 unsigned column_shown(const struct column *column, const struct notation *notation)
 {
     const unsigned reading = column->readings;
-    const bool number = (reading == READ_POINT || reading == READ_COMMA) &&
-                        (column->declared || infer_number_kind(column, reading) != 0) &&
-                        !infer_may_be_lists(column, notation);
+    const bool number =
+        (reading == READ_POINT || reading == READ_COMMA) &&
+        (column->declared || (!column->key && infer_number_kind(column, reading) != 0)) &&
+        !infer_may_be_lists(column, notation);
     return number || reading == READ_DMY || reading == READ_MDY ? reading : 0;
 }
 
@@ -465,8 +519,11 @@ static meshsync_type infer_type(struct column *column)
     if (type.kind == 0 && column->forms == 1U << FIELD_NUMBER && !column->key) {
         return infer_long_numbers(column);
     }
-    /* In a CSV file, a long whole number is more often an id. */
-    if (type.kind == 0 && (column->readings & READ_NUMBER) != 0 && !column->key &&
+    /* In a CSV file, a long whole number is more often an id. So is a fraction in a key, unless the
+     * file would have an id in quotes. */
+    const bool is_id =
+        column->key && (!column->has_quoted_name || (traits & TRAIT_NOT_AS_DECIMAL) != 0);
+    if (type.kind == 0 && (column->readings & READ_NUMBER) != 0 && !is_id &&
         (traits & TRAIT_FLOAT) != 0 && (traits & TRAIT_PLAIN) != 0 &&
         infer_long_numbers(column).kind == MESHSYNC_KIND_DECIMAL) {
         return infer_long_numbers(column);
@@ -491,7 +548,8 @@ static bool infer_choose(struct column *column, unsigned pair, unsigned given, u
         column->readings = given;
         /* Keep the type, so that the conversion reports the value that contradicts the option. */
         if (contradicted && pair == READ_NUMBER) {
-            column->traits[given == READ_COMMA] = column->traits[given != READ_COMMA];
+            column->traits[given == READ_COMMA] =
+                column->traits[given != READ_COMMA] | TRAIT_NOT_AS_FLOAT | TRAIT_NOT_AS_DECIMAL;
         }
     } else if (column->readings == pair && column->ambiguous.line == 0) {
         column->readings = first;
@@ -621,6 +679,13 @@ uint64_t column_decide(struct column *column, bool zones, char message[COLUMN_ME
                        "the array '%s' is incomplete: " FIELD_SHORTENED_ADVICE,
                        column->shortened.text);
         return column->shortened.line;
+    }
+    if (column->readings == READ_LIST && column->list.line != 0) {
+        (void)snprintf(message, COLUMN_MESSAGE_BYTES,
+                       "the value '%s' is a list, which cannot be a key: choose another key, or "
+                       "declare the key as str",
+                       column->list.text);
+        return column->list.line;
     }
     if (!column->declared && column->has_text) {
         column->type = infer_type(column);

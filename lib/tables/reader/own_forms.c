@@ -126,6 +126,20 @@ bool field_has_optional_quotes(const struct field *field, const struct notation 
     return field->quoted && !cell_is(field->text, field->len, "") && !field_is_nested(field);
 }
 
+bool json_states_types(json_t *types)
+{
+    const char *name = NULL;
+    json_t *text = NULL;
+    meshsync_type type;
+    bool good = json_object_size(types) > 0;
+    json_object_foreach(types, name, text)
+    {
+        good = good && json_is_text(text) &&
+               meshsync_type_parse(json_string_value(text), &type, NULL) == MESHSYNC_OK;
+    }
+    return good;
+}
+
 static bool field_is_padded(const struct field *field)
 {
     return field->text[0] == ' ' || field->text[field->len - 1] == ' ';

@@ -31,13 +31,17 @@ static void totals_read(struct column_tally *tally, size_t i, const char *number
                      totals_scales[tally->places[i]];
 }
 
-void totals_add(struct column_tally *tally, const char *number, const char *other)
+static void totals_retire_last(struct column_tally *tally)
 {
     for (size_t i = 0; i < 2; i++) {
         const double size = fabs(tally->last[i]);
         tally->largest[i] = size > tally->largest[i] ? size : tally->largest[i];
     }
-    totals_read(tally, 0, number);
+}
+
+/* Adds the number that has been read for the first separator. */
+static void totals_add_last(struct column_tally *tally, const char *other)
+{
     tally->last[1] = tally->last[0];
     tally->places[1] = tally->places[0];
     tally->digits[1] = tally->digits[0];
@@ -48,6 +52,22 @@ void totals_add(struct column_tally *tally, const char *number, const char *othe
     tally->sum[1] += tally->last[1];
     tally->terms += tally->last[0] != 0;
     tally->has_last = true;
+}
+
+void totals_add(struct column_tally *tally, const char *number, const char *other)
+{
+    totals_retire_last(tally);
+    totals_read(tally, 0, number);
+    totals_add_last(tally, other);
+}
+
+void totals_add_whole(struct column_tally *tally, int64_t number, size_t digits)
+{
+    totals_retire_last(tally);
+    tally->last[0] = (double)number;
+    tally->places[0] = 0;
+    tally->digits[0] = (uint8_t)digits;
+    totals_add_last(tally, NULL);
 }
 
 void totals_note_row(struct totals *totals, const struct file_rows *rows)

@@ -16,6 +16,7 @@ struct totals {
 
 /* Adds a JSON number. `other` is its value under a decimal comma, or NULL if that is the same. */
 void totals_add(struct column_tally *tally, const char *number, const char *other);
+void totals_add_whole(struct column_tally *tally, int64_t number, size_t digits);
 void totals_note_row(struct totals *totals, const struct file_rows *rows);
 /* Returns true if the last row may be a total. Resets the tallies of the settled columns. */
 bool totals_end_file(const struct totals *totals, struct column *columns, size_t count);

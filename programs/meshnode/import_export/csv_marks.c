@@ -83,17 +83,22 @@ const struct csv_marks *csv_marks_choose(struct csv_marks *columns, size_t count
     /* Quotes say nothing if every name has them. */
     if (!contrast && spare != NULL) {
         spare->quoted = false;
-        return NULL;
+        contrast = true;
     }
     for (size_t i = 0; i < count && !contrast; i++) {
         columns[i].quoted = false;
+    }
+    for (size_t i = 0; i < count && (contrast || count == 1) && !run->sheet && !run->bare; i++) {
+        columns[i].hinted =
+            columns[i].forms == 1U << CSV_DECIMAL && !columns[i].key &&
+            (count == 1 || !name_is_plain(columns[i].name, columns[i].name_len, separator));
     }
     return contrast ? NULL : text;
 }
 
 bool csv_marks_write_name(const struct csv_marks *column, struct export_run *run)
 {
-    if (!column->quoted) {
+    if (!column->quoted && !column->hinted) {
         return export_text(run, column->name, column->name_len);
     }
     export_separate(run);

@@ -29,6 +29,8 @@ struct csv_marks {
     bool digits_shown; /* True if some decimal keeps the whole column from becoming floats. */
     bool key;          /* True for a column of a table's key. The caller sets it. */
     bool quoted;       /* True if the name is written in quotes. */
+    bool hinted;       /* True if it has quotes only to tell decimals in a key from ids. */
+    bool has_floats;   /* True if some number is a float. The caller sets it. */
     bool marked;       /* True once a value has the mark that a column needs only once. */
 };
 

@@ -16,6 +16,7 @@
 #include "files/output_format.h"
 #include "import_export/csv_write.h"
 #include "import_export/import.h"
+#include "import_export/members.h"
 #include "input.h"
 #include "lookup.h"
 #include "ml/rules.h"
@@ -82,6 +83,14 @@ static int import_commit(struct import *import, int32_t ack)
     if (import->target.txn == NULL) {
         return CLI_EXIT_DONE;
     }
+    if (import->is_trial) {
+        meshsync_txn_abort(import->target.txn);
+        import->target.txn = NULL;
+        import->rows_pending = 0;
+        return io_alive(&import->ctx->io)
+                   ? CLI_EXIT_DONE
+                   : import_fail(import, MESHSYNC_E_CANCELLED, MESHSYNC_REASON_NONE, "stopped");
+    }
     const meshsync_commit_options options = {
         .size = sizeof options,
         .ack = ack,
@@ -126,52 +135,14 @@ static int import_commit_batch(struct import *import)
 {
     int code = import_commit(import, MESHSYNC_ACK_DURABLE);
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status =
-        code == CLI_EXIT_DONE ? duplicates_commit(&import->seen, &error) : MESHSYNC_OK;
+    meshsync_status status = code == CLI_EXIT_DONE && !import->is_trial
+                                 ? duplicates_commit(&import->seen, &error)
+                                 : MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
         return import_fail(import, status, meshsync_error_reason(&error),
                            error.message[0] != '\0' ? error.message : meshsync_strerror(status));
     }
     return code;
-}
-
-/* Returns the name of a member that would be lost, or NULL. 'export', 'scan' and 'get' describe a
- * value with further members, but only beside an object, "type" or "conflict". */
-static const char *import_find_unknown(json_t *row)
-{
-    static const char *const own[] = {"key",      "value",    "type",      "field", "due_ms",
-                                      "types",    "conflict", "conflicts", "row",   "error",
-                                      "unpacked", "siblings", "context"};
-    const size_t descriptions = 5; /* The last names. */
-    const json_t *value = json_object_get(row, "value");
-    const bool describes = json_is_object(value) || json_is_deferred(value, '{') ||
-                           json_object_get(row, "type") != NULL ||
-                           json_object_get(row, "conflict") != NULL;
-    const size_t count = sizeof own / sizeof own[0] - (describes ? 0 : descriptions);
-    const char *name = NULL;
-    json_t *member = NULL;
-    json_object_foreach(row, name, member)
-    {
-        bool known = false;
-        for (size_t i = 0; i < count; i++) {
-            known = known || strcmp(name, own[i]) == 0;
-        }
-        if (!known) {
-            return name;
-        }
-    }
-    return NULL;
-}
-
-static int import_refuse_member(struct import *import, const char *name)
-{
-    char shown[CELL_SHOWN_BYTES];
-    char message[CELL_SHOWN_BYTES + 160];
-    (void)snprintf(message, sizeof message,
-                   "the member '%s' is neither the key nor the value: remove it, or import the "
-                   "rows as a table with --key FIELD",
-                   cell_show(name, strlen(name), shown));
-    return import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, message);
 }
 
 int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes)
@@ -185,9 +156,8 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
         return import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE,
                            "the row has a typed key: name its columns with --key");
     }
-    const char *unknown = key != NULL ? import_find_unknown(row) : NULL;
-    if (unknown != NULL) {
-        return import_refuse_member(import, unknown);
+    if (key != NULL && !members_check(row, &error)) {
+        return import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, error.message);
     }
     if (import->target.txn == NULL) {
         meshsync_error failure = {.status = MESHSYNC_OK};
@@ -405,8 +375,10 @@ static int import_check(struct cli_context *ctx, const char *format)
         return cli_usage(ctx, "--quote and --short-rows only go with csv, but the format is %s",
                          format);
     }
-    if (cli_given(args, CLI_OPT_ALL_ROWS) && strcmp(format, "csv") != 0) {
-        return cli_usage(ctx, "--all-rows only goes with csv, but the format is %s", format);
+    if ((cli_given(args, CLI_OPT_ALL_ROWS) || cli_given(args, CLI_OPT_SKIP_HEADERS)) &&
+        strcmp(format, "csv") != 0) {
+        return cli_usage(
+            ctx, "--all-rows and --skip-headers only go with csv, but the format is %s", format);
     }
     if (cli_given(args, CLI_OPT_LIST) && strcmp(format, "json") != 0) {
         return cli_usage(ctx, "--list goes with json only, but the format is %s", format);
@@ -429,6 +401,7 @@ static int import_csv_options(struct import *import, const char *file)
                                         import_has_extension(file, ".tab"),
                                 .short_rows = cli_given(&ctx->args, CLI_OPT_SHORT_ROWS),
                                 .all_rows = cli_given(&ctx->args, CLI_OPT_ALL_ROWS),
+                                .skip_headers = cli_given(&ctx->args, CLI_OPT_SKIP_HEADERS),
                                 .quote_given = quote != NULL,
                                 .literal = quote != NULL && strcmp(quote, "none") == 0,
                                 .spreadsheet = cli_given(&ctx->args, CLI_OPT_SPREADSHEET)};
@@ -478,12 +451,23 @@ static void import_warn(const struct import *import)
     }
 }
 
-int import_values(struct import *import)
+static int import_pass(struct import *import, const struct file_input *input, bool is_trial)
 {
+    struct file_cursor cursor = {.input = input};
+    import->input = file_cursor_input(&cursor);
+    import->is_trial = is_trial;
+    import->target.seen = is_trial ? NULL : &import->seen;
     const int code = strcmp(import->format, "csv") == 0    ? import_csv(import)
                      : strcmp(import->format, "json") == 0 ? import_json(import)
                                                            : import_jsonl(import);
+    import->input = unpack_input(import->unpack);
     return code == CLI_EXIT_DONE ? import_commit(import, import->ack.ack) : code;
+}
+
+int import_values(struct import *import, const struct file_input *input)
+{
+    const int code = import_pass(import, input, true);
+    return code == CLI_EXIT_DONE ? import_pass(import, input, false) : code;
 }
 
 static int import_lacks_target(struct cli_context *ctx, const char *name, const char *reason)
@@ -593,7 +577,6 @@ static int import_into(struct import *import, const char *name)
     }
     import->target.collection = name;
     import->target.type = info.type;
-    import->target.seen = &import->seen;
     duplicates_init(&import->seen, import->space, name);
     code = import_table(import);
     duplicates_fini(&import->seen);

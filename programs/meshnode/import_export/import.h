@@ -9,7 +9,7 @@
 #include "commit.h"
 #include "import_export/rows.h"
 #include "import_export/unpack.h"
-#include "reader/csv_table.h"
+#include "reader/file_rows.h"
 #include "values/values.h"
 
 struct import {
@@ -23,7 +23,8 @@ struct import {
     uint64_t titles; /* As in struct csv_table. */
     char decimal;    /* --decimal, or 0. */
     meshsync_space *space;
-    bool is_new; /* True while the collection does not exist. */
+    bool is_new;   /* True while the collection does not exist. */
+    bool is_trial; /* True in the first pass over keys and values, which commits nothing. */
     struct row_target target;
     struct duplicates seen;
     struct write_ack ack;
@@ -75,8 +76,8 @@ void import_progress(struct import *import, bool last);
 /* Imports rows if the collection is a table with columns or if the options ask for it. Otherwise
  * calls import_values(). */
 int import_table(struct import *import);
-/* Imports the keys and values that 'export' writes. */
-int import_values(struct import *import);
+/* Imports the keys and values that 'export' writes, after a pass that checks them all. */
+int import_values(struct import *import, const struct file_input *input);
 int import_csv(struct import *import);
 
 #endif

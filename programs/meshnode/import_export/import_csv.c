@@ -205,10 +205,21 @@ static void table_begin(struct table *table)
 static int table_record(struct table *table)
 {
     struct import *import = table->import;
-    json_t *row = json_object();
     import->line = table->file.line;
+    for (size_t i = 0; i < table->file.count; i++) {
+        const struct text *field = &table->file.csv.fields[i];
+        if (table->file.names[i][0] == '\0' && field->len > 0 &&
+            !cell_is(field->data, field->len, "")) {
+            (void)snprintf(table->message, sizeof table->message,
+                           "field %zu has a value, but its column has no name: remove the column, "
+                           "or add --key key to import rows",
+                           i + 1);
+            return import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, table->message);
+        }
+    }
     (void)snprintf(table->message, sizeof table->message,
                    "a field is not a valid base64url string or dotted path");
+    json_t *row = json_object();
     const bool good = row != NULL && table_exported(table, row);
     int code = good ? import_row(import, row, import->line, table->file.csv.in->bytes)
                     : import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, table->message);

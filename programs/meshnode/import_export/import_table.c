@@ -308,13 +308,15 @@ static int typed_load(struct table_file *file)
     file->options.lineage = NULL;
     if (file->load.plain_values && typed_option(import->ctx) == NULL && import->key == NULL &&
         file->load.table.key_count == 0) {
-        struct file_cursor cursor = {.input = &file->load.input};
-        import->input = file_cursor_input(&cursor);
-        const int code = import_values(import);
-        import->input = unpack_input(import->unpack);
-        return code;
+        return import_values(import, &file->load.input);
     }
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : table_file_fail(file, status, "");
+}
+
+static int typed_load_values(struct table_file *file)
+{
+    const int code = typed_spool(file);
+    return code == CLI_EXIT_DONE ? import_values(file->import, &file->load.input) : code;
 }
 
 static int typed_run(struct table_file *file)
@@ -325,7 +327,7 @@ static int typed_run(struct table_file *file)
     const bool wanted = import->key != NULL || cli_given(&ctx->args, CLI_OPT_INFER_TYPES);
     const char *option = import->key != NULL ? "key" : typed_option(ctx);
     if (import->target.type != MESHSYNC_REGISTER && import->target.type != MESHSYNC_MAP) {
-        return option == NULL ? import_values(import)
+        return option == NULL ? typed_load_values(file)
                               : cli_usage(ctx,
                                           "--%s applies to registers and maps only; rows for "
                                           "counters and sets need the members key and value",
@@ -333,7 +335,7 @@ static int typed_run(struct table_file *file)
     }
     int code = table_file_describe(file);
     if (code == CLI_EXIT_DONE && !wanted && table->columns_count + table->key_count == 0) {
-        return option == NULL ? import_values(import)
+        return option == NULL ? typed_load_values(file)
                               : cli_usage(ctx,
                                           "--%s needs a table with columns: add --key COLUMN or "
                                           "--infer-types to take them from the file",

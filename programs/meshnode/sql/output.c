@@ -297,14 +297,19 @@ static bool output_jsonl(struct sql_query *query, struct io *io)
     return good;
 }
 
-/* Gives a number the separator of the file, and a decimal all the places of its type. */
+/* Gives a number the separator of the file, and a decimal all the places of its type. A whole
+ * number among floats gets a fraction, without which a key would be text. */
 static meshsync_bytes output_csv_number(const struct export_run *run, const struct sql_shape *shape,
-                                        struct output_cell cell, char text[OUTPUT_ROOM_BYTES])
+                                        const struct csv_marks *marks, struct output_cell cell,
+                                        char text[OUTPUT_ROOM_BYTES])
 {
     char digits[SQL_SCALAR_BYTES];
     sql_units units = 0;
     int lost = 0;
-    (void)snprintf(text, OUTPUT_ROOM_BYTES, "%.*s", (int)cell.bytes.len, cell.text);
+    const bool widens = cell.type == SQLITE_INTEGER && marks->has_floats &&
+                        marks->forms == 1U << CSV_NUMBER && cell.bytes.len <= NUMBER_EXACT_DIGITS;
+    (void)snprintf(text, OUTPUT_ROOM_BYTES, "%.*s%s", (int)cell.bytes.len, cell.text,
+                   widens ? ".0" : "");
     const struct sql_value value = {SQLITE_TEXT, .bytes = meshsync_bytes_of(text)};
     if (shape->kind == SQL_T_DECIMAL && !run->sheet &&
         sql_as_units(value, shape->scale, &units, &lost) && lost < 0) {
@@ -335,7 +340,7 @@ static bool output_csv_cell(struct export_run *run, const struct sql_shape *shap
     }
     const enum csv_form form = output_form(shape, cell);
     const meshsync_bytes value =
-        cell.number ? output_csv_number(run, shape, cell, text) : cell.bytes;
+        cell.number ? output_csv_number(run, shape, marks, cell, text) : cell.bytes;
     if (form != CSV_TEXT && !run->sheet) {
         return csv_marks_write(marks, run, form, nested, value);
     }
@@ -369,6 +374,7 @@ static bool output_csv_header(struct sql_query *query, struct export_run *run,
             const struct output_cell cell = output_loadable(shape, &at, room);
             if (cell.type != SQLITE_NULL) {
                 csv_marks_note(&marks[i], run, output_form(shape, cell), cell.text, cell.bytes.len);
+                marks[i].has_floats |= cell.type == SQLITE_FLOAT;
                 marks[i].forms |= shape->mixture != NULL ? 1U << CSV_JSON : 0;
             }
         }
