@@ -178,11 +178,30 @@ def early_warning(checks, place):
                     "the clock is named once, and closes no ticket", notes)
 
 
+def tag_after_a_fast_clock(checks, place):
+    """The snapshot stores a future-dated change after the tag that includes it."""
+    owner, guest = Owner(place), Owner(place)
+    owner.push("d", files(0), "--to", place.path("disk"))
+    key = owner.key("d")
+    guest.must("clone", owner.must("share", "d", "--write", "--json").one()["ticket"])
+    set_clock(guest, "+1y")
+    guest.must("collection", "d", "notes", "--type", "register")  # No later change builds on it.
+    guest.must("storage", "sync", "d")
+    owner.must("pull", "d", "--at", "main")
+    owner.push("d", files(1), "--tag", "kept")
+    job = owner.job(key)
+    for seed in 2, 3:
+        owner.push("d", files(seed))
+    owner.must("prune", "d", "--keep", "1", "--yes")
+    job.must("pull")
+    checks.equal(tree(job), files(1), "a job gets the tag after a prune")
+
+
 def test(checks):
     if "--keep" in sys.argv:
         keep()
     for scenario in (*(partial(kept, path) for path in KEPT), rotated_and_restored,
-                     after_the_ticket_expired, wrong_clocks, early_warning):
+                     after_the_ticket_expired, wrong_clocks, early_warning, tag_after_a_fast_clock):
         with Place("storage") as place:
             scenario(checks, place)
 

@@ -77,6 +77,44 @@ static bool fetch_rows_valid(meshsync_bytes rows)
     return valid;
 }
 
+/* Gets the LSN of the last stored change up to `tip` in its device's history, or 0. */
+static meshsync_status fetch_tip_lsn(struct msy_store_txn *txn, uint32_t space, struct msy_tip tip,
+                                     uint64_t *lsn)
+{
+    meshsync_status status = msy_history_resolve_tip(txn, space, &tip);
+    *lsn = 0;
+    while (status == MESHSYNC_OK &&
+           (status = msy_history_stored_until(txn, space, &tip.actor, &tip.seq, lsn)) ==
+               MESHSYNC_E_END) {
+        struct msy_epoch epoch = {.has_predecessor = false};
+        status = msy_history_epoch(txn, space, &tip.actor, &epoch);
+        status = status == MESHSYNC_OK && !epoch.has_predecessor ? MESHSYNC_E_NOT_FOUND : status;
+        tip = epoch.predecessor;
+    }
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+}
+
+/* A tag does not depend on the future-dated changes in its cut, so a snapshot can store them after
+ * it. The base of a difference must have their ops all the same. */
+static meshsync_status fetch_cover_cut(struct msy_tag_job *job, struct msy_space_state *space,
+                                       struct msy_pinned_tag *entry)
+{
+    struct msy_store_txn *txn = job->replica->txn;
+    const uint64_t before = entry->bound;
+    struct msy_tag tag;
+    struct msy_tip tip;
+    meshsync_status status = msy_tag_by_id(txn, space->number, entry->id, &tag);
+    while (status == MESHSYNC_OK && msy_decision_next_tip(&tag.tips, &tip)) {
+        uint64_t lsn = 0;
+        status = fetch_tip_lsn(txn, space->number, tip, &lsn);
+        entry->bound = lsn > entry->bound ? lsn : entry->bound;
+    }
+    if (status == MESHSYNC_OK && entry->bound != before) {
+        status = msy_tag_job_put_entry(job, space, entry);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
 /* Stages the rows of a page if it continues the download, and updates *fetch. */
 static meshsync_status fetch_stage(struct msy_tag_job *job, struct msy_space_state *space,
                                    const struct msy_tag_page *page, struct msy_tag_fetch *fetch)
@@ -138,7 +176,10 @@ meshsync_status msy_tag_fetch_page(struct msy_tag_job *job, struct msy_space_sta
         status = fetch_mark_missing(job, space);
     } else if ((page->type == MSY_PAGE_MORE || page->type == MSY_PAGE_LAST) &&
                msy_pin_is_fetched(entry.state) && job->erasing.space != space->number) {
-        status = fetch_stage(job, space, page, &fetch);
+        if (fetch.phase == MSY_TAG_FETCH_IDLE && page->base == MSY_BASE_NOW) {
+            status = fetch_cover_cut(job, space, &entry);
+        }
+        status = status == MESHSYNC_OK ? fetch_stage(job, space, page, &fetch) : status;
         if (status == MESHSYNC_OK && entry.state == MSY_PIN_MISSING && entry.failures == 0) {
             entry.state = MSY_PIN_WANTED;
             status = msy_tag_job_put_entry(job, space, &entry);
