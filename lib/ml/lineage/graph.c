@@ -423,8 +423,9 @@ struct msy_graph_view msy_graph_view_of(struct msy_graph_edge read)
     if (version == NULL || !version->known || version->at.named > own) {
         return (struct msy_graph_view){own, NULL, version != NULL};
     }
-    return (struct msy_graph_view){version->at.last < own ? version->at.last : own, version->bounds,
-                                   false};
+    /* An earlier tag has exactly its commits, although a fast clock may have dated some later. */
+    const bool is_exact = version->bounds != NULL || version->at.last < own;
+    return (struct msy_graph_view){is_exact ? version->at.last : own, version->bounds, false};
 }
 
 static int graph_read_order(const void *a, const void *b)
