@@ -5,11 +5,13 @@
 usage: kept_fragments.py [--keep]"""
 
 import hashlib
+import os
 import sys
 import tarfile
 from pathlib import Path
 
 import releases
+from kept_vectors import clock_of
 
 sys.path.insert(0, f"{releases.ROOT}/tests/e2e")
 from support import Place, main  # noqa: E402
@@ -71,6 +73,7 @@ def test(checks):
     if "--keep" in sys.argv:
         keep(KEPT)
         keep(KEPT_FILE)
+    os.environ.update(clock_of(Path(KEPT), 0))  # A node deletes a part after 90 days.
     continue_file(checks)
     for migrates in (False, True):
         with Place("fragments") as place:
