@@ -1,22 +1,25 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A hub of an earlier release holds and forwards pushed versions. They survive a compaction.
+The release also uses a bucket that this build has merged, pruned and sealed.
 usage: versions_with_release.py RELEASE"""
 
 import os
+import shutil
 import sys
 
 import releases
 
 sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
 from sharers import Machine  # noqa: E402
+from stepped_bucket import URL, Bucket  # noqa: E402
 from support import Place, main  # noqa: E402
 
 ONE = {"a": os.urandom(300_000), "sub/b": b"b" * 200}
 TWO = ONE | {"a": os.urandom(300_000)}
 
 
-def test(checks):
+def through_a_hub(checks):
     with Place("versions") as place:
         ada, ben, hub = Machine(place, "ada"), Machine(place, "ben"), place.node("hub")
         hub.program = releases.meshnode(sys.argv[1])
@@ -52,6 +55,70 @@ def test(checks):
         cat = Machine(place, "cat")
         cat.must("clone", ada.serve("d")[1], "d", "--at", "v1")
         checks.equal(cat.tree("d"), ONE, "a newcomer gets a compacted version")
+
+
+def through_a_bucket(checks, bucket):
+    ada, ben, job = map(bucket.machine, ("ada", "ben", "job"))
+    build = releases.built(sys.argv[1], "build/meshnode-s3")
+    release = "sh", "-c", 'shift; exec "$0" "$@"', f"{build}/meshnode"
+    ben.within = job.within = release
+    versions = []
+
+    def push(machine, *words):
+        machine.write(f"d/{len(versions) % 5}", os.urandom(300))
+        machine.must("push", "d", *words)
+        versions.append((machine.text("d.mesh"), machine.tree("d")))
+
+    def pull(version):
+        shutil.rmtree(job.home)
+        job.write("d.mesh", versions[version][0])
+        return job.run("pull")
+
+    def pulls(what, *numbers):
+        for version in numbers:
+            answer = pull(version)
+            checks.that(answer.code == 0 and job.tree("d") == versions[version][1], what, answer)
+
+    ada.within = release  # It cannot join a space of this build.
+    push(ada, "--to", URL, "--tag", "first")
+    ada.within = ()
+    job.env["MESHNODE_KEY"] = ada.must("share", "d", "--read-key", "ci").out.strip()
+    ben.must("clone", ada.share("d", "--write"), "d")
+    for _ in range(12):
+        push(ada)
+    deleted = {name.partition("/")[0] for verb, name, _ in bucket.requests if verb == "DELETE"}
+    checks.that(deleted >= {"log", "packs", "index"}, "this build has merged objects", deleted)
+    pulls("a job of the release reads a merged bucket", 0, 5, -1)
+    ben.must("pull", "d", "--at", "main")
+    checks.equal(ben.tree("d"), versions[-1][1], "and so does a member that saw the old objects")
+    push(ben)
+    ada.must("pull", "d", "--at", "main")
+    checks.equal(ada.tree("d"), versions[-1][1], "its push arrives")
+    ada.must("prune", "d", "--keep", "1", "--yes", "--grace", "0s")
+    pulls("a job reads a pruned bucket", 0, -1)
+
+    ada.must("share", "d", "--read-key", "old")
+    ada.must("share", "d", "--revoke-key", "old")
+    push(ada)
+    sealed = len(versions) - 1
+    pulls("a job reads a version from before a revocation", -2)
+    answer = pull(sealed)
+    checks.that(answer.code > 0 and not job.tree("d"), "it fails for a later one", answer)
+    answer = ben.run("pull", "d", "--at", "main")
+    checks.that(answer.code > 0 and ben.tree("d") == versions[-2][1], "a member too", answer)
+    checks.that(versions[-1][0].split("version: ")[1].split()[0] in ben.must("log", "d").out,
+                "it reads the log")
+    push(ben, "--detach")
+    job.within = ben.within = ()
+    pulls("the release has pushed, and an upgraded job reads everything", sealed, -1)
+    ben.must("pull", "d", "--at", "main")
+    checks.equal(ben.tree("d"), versions[sealed][1], "so does the upgraded member")
+
+
+def test(checks):
+    through_a_hub(checks)
+    with Place("bucket") as place, Bucket(place) as bucket:
+        through_a_bucket(checks, bucket)
 
 
 if __name__ == "__main__":
