@@ -439,6 +439,13 @@ def lifecycle(seeds, *options, name="lifecycle"):
                   timeout_s=3600, targets=plain("meshnode", "drivers", "python"))
 
 
+def storage_lifecycle(name, features, events):
+    """One sequence through a storage. The fixed seed reaches the hard cases of each event."""
+    return lifecycle(1, "--storage", "--in-order", *["--all-pairs"] if seed() == SEED else [],
+                     *(f"--feature={feature}" for feature in features.split(",")),
+                     *(f"--event={event}" for event in events.split(",")), name=f"lifecycle {name}")
+
+
 def stored_month(storage, jobs):
     return scripts("e2e", ["test_versions_guide"], label=storage, arguments=[storage, str(jobs)])
 
@@ -567,7 +574,7 @@ WITH_RELEASES = {
     "folders": "0.3 0.4", "members": "0.4", "ml": "0.5", "pipeline": "0.5", "positions": "0.4",
     "profiles": "0.3", "read_keys": "0.4", "renames": "0.4", "rules": "0.2", "shares": "0.4 0.5",
     "snapshots": "0.2", "stores": "0.1 0.2", "tokens": "0.3 0.4", "undo": "0.1 0.2 0.4",
-    "versions": "0.5", "widening": "0.5",
+    "widening": "0.5",
 }
 
 
@@ -594,7 +601,8 @@ def compatibility():
               for name, releases in WITH_RELEASES.items() for release in releases.split()),
             *(with_release("tables_with_release", release, goals=["python"], python=tested_python())
               for release in without(RELEASES, ["0.1"])),
-            with_release("cold_with_release", BRIDGE, goals=["drivers"]),
+            *(with_release(f"{name}_with_release", BRIDGE, goals=["drivers"])
+              for name in ("cold", "versions")),
             with_release("postgres_with_release", "0.3", goals=["drivers"], timeout_s=1800),
             with_release("postgres_with_release", "0.4", "recreated", goals=["drivers"]),
             with_release("postgres_with_release", "0.5", "pipeline", goals=["drivers"])]
@@ -912,6 +920,10 @@ def beyond_check(make):
             lifecycle(8, *["--all-pairs"] if seed() == SEED else []),
             lifecycle(2, "--storage", name="lifecycle storage"),
             lifecycle(2, "--feature=versions", name="lifecycle versions"),
+            storage_lifecycle("only copy", "versions",
+                              "fast clock,racing prune,damaged storage,lost founder"),
+            storage_lifecycle("clocks", "branches,folders,lineage,files",
+                              "fast clock,slow clock,compaction,damaged storage"),
             script("lifecycle faults", "tests/lifecycle/test_lifecycle.py", "--faults",
                    targets=plain("meshnode", "drivers", "python")),
             *tests("plain", ["fault/test_alloc_api"], MESHSYNC_FIRST=2),  # ASan has the sweep.

@@ -68,6 +68,8 @@ def round_stages(share):
             [plan.lifecycle(more("lifecycle")),
              plan.lifecycle(more("lifecycle"), "--storage", name="lifecycle storage"),
              plan.lifecycle(more("lifecycle"), "--feature=versions", name="lifecycle versions"),
+             plan.lifecycle(more("lifecycle"), "--storage", "--feature=versions",
+                            name="lifecycle only copy"),
              *plan.connectors(connectors, MESHSYNC_PROFILE="long"),
              *plan.stored_month("directory", 20), *plan.stored_month("bucket", 20),
              *plan.s3("SeaweedFS", "seaweedfs"), plan.cold_hub("SeaweedFS"),

@@ -1,14 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 """A device: one real node behind its three public interfaces, and the model's record of it."""
 
+import contextlib
+import glob
 import http.client
 import importlib
 import json
+import os
 import re
 import shlex
 import signal
 import subprocess
 import time
+from collections.abc import Callable
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -38,6 +42,7 @@ class Device:
         self._link = http.client.HTTPConnection(self.http_address, timeout=3 * shell.patience_s)
         self._link_expiry = 0.0
         self.encrypted = False
+        self.ahead_s = 0  # The error of its clock, for the processes that start from now on.
 
         self.knows: set[Fact] = set()  # It certainly has these. After a sync, it has no others.
         self.lost: set[Fact] = set()  # It had these before its store was replaced.
@@ -70,7 +75,15 @@ class Device:
         # The commands for pushed paths read the store themselves, even beside a running node.
         opens = not self.process or line.startswith(("push ", "pull ", "log "))
         unlock = ["--secret-file", "secret"] if self.encrypted and opens else []
-        return ["meshnode", "-d", self.home, "--json", *shlex.split(line), *unlock]
+        return [*self._clock(), "meshnode", "-d", self.home, "--json", *shlex.split(line), *unlock]
+
+    def _clock(self) -> list[str]:
+        """Files keep their true times, so that a directory has a clock of its own."""
+        if not self.ahead_s:
+            return []
+        [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+        return ["env", f"LD_PRELOAD={library}", f"FAKETIME={self.ahead_s:+}", "NO_FAKE_STAT=1",
+                "FAKETIME_DONT_FAKE_MONOTONIC=1", "FAKETIME_FORCE_MONOTONIC_FIX=0"]
 
     def cli(self, line: str, stdin: str = "", check: bool = True) -> Reply:
         return self.shell.run(*self._argv(line), stdin=stdin, check=check)
@@ -95,6 +108,35 @@ class Device:
         return self.shell.run("strace", "-f", "-o", "/dev/null", f"--trace={call}",
                               f"--inject={call}:signal=KILL:when={count}", *self._argv(line),
                               stdin=stdin, check=check, may_die=True).code == 0
+
+    def cli_paused(self, line: str, at: int, meanwhile: Callable[[], None]) -> tuple[Reply, bool]:
+        """Suspends a command at a thread's nth fdatasync(). Also returns whether it got there."""
+        trace, output, errors = (Path(self.name, name) for name in ("trace", "stdout", "stderr"))
+        argv = ["strace", "-f", "-o", str(trace), "--trace=fdatasync",
+                f"--inject=fdatasync:signal=STOP:when={at}", *self._argv(line)]
+        self.shell.note(f"setsid {shlex.join(argv)} & paused=$!; sleep 1")
+        trace.write_text("")
+        with output.open("w") as out, errors.open("w") as err:
+            process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=out, stderr=err,
+                                       start_new_session=True)
+
+        def send(how: signal.Signals) -> bool:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, how)
+            return process.poll() is not None
+
+        try:
+            self.shell.until(lambda: expect(f"{line} has paused or ended", process.poll()
+                                            is not None or "stopped by" in trace.read_text(), True))
+            has_paused = process.poll() is None
+            meanwhile()
+            self.shell.note("while kill -CONT -$paused; do sleep 0.1; done")  # Each thread pauses.
+            self.shell.until(lambda: expect(f"{line} has ended", send(signal.SIGCONT), True))
+        finally:
+            if process.poll() is None:
+                send(signal.SIGKILL)
+                process.wait()
+        return Reply(process.returncode, output.read_bytes(), errors.read_text()), has_paused
 
     def python(self, statements: str, **names: Any) -> Any:
         """Runs statements on `space` with the Python package, and returns their `result`."""

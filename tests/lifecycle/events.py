@@ -4,13 +4,12 @@ the model could not otherwise tell its outcome, and never to protect data: that 
 job. Several events can therefore overlap before the next sync."""
 
 import signal
-from collections.abc import Callable
 from pathlib import Path
 
 from device import DISK_BYTES, INCOMPLETE, Device
 from feature import Feature
 from model import Fact
-from routes import ROUTES, Bundles, Direct, Relay, Storage
+from routes import Bundles, Direct, Relay, Storage
 from shell import Mismatch, expect
 from world import World
 
@@ -33,6 +32,12 @@ def work(world: World, count: int, device: Device | None = None,
 def notify(world: World, step: str, device: Device) -> None:
     for feature in world.features:
         feature.after(step, device)
+
+
+def go_offline(device: Device) -> None:
+    """Directly after a sync, the model knows exactly which facts the device has."""
+    device.stop()
+    device.exposed = False
 
 
 def back_up(world: World, device: Device) -> None:
@@ -240,6 +245,15 @@ def erasure(world: World) -> None:
         feature.erase(device)
 
 
+def exclude(world: World, device: Device) -> None:
+    """The device does its last work, which it does not send."""
+    device.stop()
+    count = len(world.model.facts)
+    work(world, 4, device)
+    world.model.exclude([fact for fact in world.model.facts[count:] if fact.author == device.name])
+    world.devices.remove(device)
+
+
 def revocation(world: World) -> None:
     """The founder revokes a device. The changes that the device has delivered to anyone must stay,
     even if the founder lacks them, and its unsent changes must never take effect."""
@@ -253,11 +267,7 @@ def revocation(world: World) -> None:
         writers = [other for other in world.devices if other.writes and other is not device]
         world.sync([device, writers[-1]])
     lacking = {fact for fact in device.knows if fact.author == device.name} - admin.knows
-    device.stop()
-    count = len(world.model.facts)
-    work(world, 4, device)
-    world.model.exclude([fact for fact in world.model.facts[count:] if fact.author == device.name])
-    world.devices.remove(device)
+    exclude(world, device)
     if lacking:
         bring_within_reach(world, admin, lacking)
     world.begin("revocation", admin)
@@ -393,9 +403,5 @@ def lost_mailbox(world: World) -> None:
     world.sync([world.founder, *(sources[:1] or world.devices)])
 
 
-EVENTS: dict[str, Callable[[World], None]] = {
-    event.__name__.replace("_", " "): event
-    for event in (kill, full_disk, restore, repair, compaction, undo, erasure, revocation, rotation,
-                  encryption, rejoin, lost_mailbox)}
-INAPPLICABLE = {("lost mailbox", route): "only a relay has a mailbox"
-                for route in ROUTES if route != "relay"}
+EVENTS = (kill, full_disk, restore, repair, compaction, undo, erasure, revocation, rotation,
+          encryption, rejoin, lost_mailbox)

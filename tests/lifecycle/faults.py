@@ -7,11 +7,12 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from events import add_newcomer, lose_store, notify
+from events import add_newcomer, go_offline, lose_store, notify
 from features.cells import Row
 from features.transactions import Series, operations
-from sequence import go_offline, search_log
+from sequence import search_log
 from shell import Mismatch, Shell
+from storage_events import stop_all, survive_damage
 from world import World
 
 Proof = tuple[Callable[[], None], str]
@@ -183,6 +184,35 @@ def wrong_version(world: World, feature: Any) -> Proof:
     return on_founder(world, "the files of push-")
 
 
+def missing_source(world: World, feature: Any) -> Proof:
+    feature.record(world.founder, "file:///logs/forgotten", True)
+    feature.act(world.founder)
+    return on_founder(world, "the inputs of")
+
+
+def unreported_damage(world: World, _: Any) -> Proof:
+    """The verification passes without reading anything."""
+    stop_all(world)
+    notify(world, "jobs", office := world.founder)
+    cli = office.cli
+    vars(office)["cli"] = lambda line, **more: cli("id" if "verify" in line else line, **more)
+    return lambda: survive_damage(world, world.devices[-1], "packs", "lost"), "pull job/lab"
+
+
+def broken_tag(world: World, feature: Any) -> Proof:
+    """The prune overlooks an offline tag, and its author never looks again."""
+    stop_all(world)
+    notify(world, "jobs", office := world.founder)
+    feature.act(office)
+    laptop = world.devices[1]
+    cli = laptop.cli
+    vars(laptop)["cli"] = lambda line, **more: cli(
+        "id" if line.endswith("--detach") else line, **more)
+    feature.prune(office, laptop, "prune after an offline tag")
+    [version] = feature.tags(laptop).values()
+    return lambda: feature.run_job(version), "pull job/lab"
+
+
 FAULTS = {f"{fault.__name__.replace('_', ' ')} in {name}": (fault, name) for fault, names in (
     (lost_sibling, "tables files folders"), (removal_wins, "sets"),
     (hidden_edit, "cells"), (unlisted_value, "cells"), (needless_conflict, "cells"),
@@ -191,12 +221,14 @@ FAULTS = {f"{fault.__name__.replace('_', ' ')} in {name}": (fault, name) for fau
     (lost_transaction, "transactions"), (late_transaction, "transactions"),
     (lost_unsent_file, "folders"), (needless_hold, "folders"),
     (readable_history, "tables cells files"), (readable_reference, "files"),
+    (missing_source, "lineage"), (unreported_damage, "versions"), (broken_tag, "versions"),
     (wrong_version, "versions"), (value_in_encrypted_log, "tables")) for name in names.split()}
 
 
 def is_noticed(shell: Shell, name: str) -> bool:
     fault, feature = FAULTS[name]
-    world = World(shell, 0, "direct", only=[feature])
+    seed, route = (1, "storage") if fault in (unreported_damage, broken_tag) else (0, "direct")
+    world = World(shell, seed, route, only=[feature])
     world.set_up()
     check, message = fault(world, world.features[0])
     shell.is_patient = False

@@ -35,7 +35,8 @@ class Feature:
     inapplicable: dict[str, str] = {}  # Events and routes that cannot concern it, with reasons.
     can_lose = True  # Whether the model knows the outcome if its unsent changes are lost.
     commits_later = False  # Its facts may wait outside the store, as in a folder or upstream.
-    owns_space = False  # It creates the space, and so runs only if it is selected.
+    is_default = True  # Otherwise it runs only if it is selected.
+    owns_space = False  # It creates the space.
 
     def __init_subclass__(cls) -> None:
         cls.name = cls.__module__.rpartition(".")[2]
@@ -82,6 +83,15 @@ class Feature:
 
     def inspect(self, device: Device) -> None:
         """Looks for erased values on a running device, once all erasures are complete."""
+
+    def read_storage(self, reader: Device, is_whole: bool) -> None:
+        """Reads on a stopped newcomer, or as a job. Unless the storage is whole, reads may fail."""
+
+    def replace_packs(self) -> None:
+        """Does everyday work after a storage has lost files, and checks what that must heal."""
+
+    def race_prune(self) -> None:
+        """Prunes while another device pushes or tags. All are stopped, and know everything."""
 
     def undo(self, device: Device) -> None:
         """Undoes one of the feature's commits."""
@@ -132,5 +142,5 @@ def discover() -> list[type[Feature]]:
 
 
 def select(names: Collection[str]) -> list[type[Feature]]:
-    """The named features, or else all that can share a space."""
-    return [kind for kind in discover() if (kind.name in names if names else not kind.owns_space)]
+    """The named features, or else the default ones."""
+    return [kind for kind in discover() if (kind.name in names if names else kind.is_default)]

@@ -16,6 +16,7 @@ class Fact:
     replaces: set[Fact]
     may_replace: set[Fact] = dataclasses.field(default_factory=set)  # They were on their way.
     version: str = ""  # The commit, if the test may undo it.
+    ahead_s: int = 0  # It is dated this far in the future.
     synced: bool = False  # Its author has been through a sync since.
     erased_by: set[Fact] = dataclasses.field(default_factory=set)
     holds: set[str] = dataclasses.field(default_factory=set)  # All words of an edited row.
@@ -52,7 +53,7 @@ class Model:
         visible = [fact for fact in self.about(topic) if fact in (known if at is None else at)]
         replaced = {old for fact in visible for old in fact.replaces}
         live: dict[str, list[Fact]] = {}
-        for fact in visible:
+        for fact in sorted(visible, key=lambda fact: fact.ahead_s):
             if fact.value is not None and fact not in replaced and not fact.erased_by & known:
                 live.setdefault(fact.key, []).append(fact)
         return dict(sorted(live.items()))

@@ -3,11 +3,13 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from device import Device
 from links import GOOD, Proxy
 from model import Fact
+from objects import KINDS, Directory, Prefix
 from shell import Mismatch
 
 if TYPE_CHECKING:
@@ -54,6 +56,9 @@ class Route:
             self.send(other, group[0])
         for other in group[1:]:
             self.send(group[0], other)
+
+    def save(self) -> None:
+        """Copies the route's remote state into the current directory."""
 
     def flush(self, group: list[Device]) -> None:
         """Waits until the devices have received from the route, and sent to it, all they can."""
@@ -113,8 +118,14 @@ class Storage(Route):
     def set_up(self) -> None:
         seed = self.world.seed
         self.world.shell.mkdir("shared-disk")
-        url = "shared-disk/lab" if seed % 2 else f"s3://bucket/storage-{seed}"
-        self.world.founder.cli(f"storage add lab {url}")
+        self.objects = Directory("shared-disk/lab") if seed % 2 else Prefix(f"storage-{seed}")
+        self.world.founder.cli(f"storage add lab {self.objects.url}")
+
+    def save(self) -> None:
+        for kind in KINDS if isinstance(self.objects, Prefix) else ():
+            Path("shared-disk/copy", kind).mkdir(parents=True)
+            for name in self.objects.list(kind):
+                Path("shared-disk/copy", name).write_bytes(self.objects.get(name))
 
     def send(self, sender: Device, receiver: Device, files: bool = True) -> None:
         """This only shortens the delay before running nodes visit."""

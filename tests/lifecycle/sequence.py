@@ -2,21 +2,33 @@
 """Turns a seed into a sequence: rounds of work and events, each followed by a partial sync."""
 
 import itertools
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from pathlib import Path
 from random import Random
 
+import events
+import storage_events
 from device import Device
-from events import EVENTS, INAPPLICABLE, back_up, work
+from events import back_up, go_offline, work
 from feature import SPARED, remove_damaged_copies
 from routes import Bundles, in_turn
 from shell import Mismatch, expect
 from world import World
 
 ROUNDS = 3
+EVENTS = {event.__name__.replace("_", " "): event
+          for event in (*events.EVENTS, *storage_events.EVENTS)}
 
 
-def play(world: World, events: list[str]) -> None:
+def why_inapplicable(event: str, route: str, features: Collection[str]) -> str:
+    if event == "lost mailbox" and route != "relay":
+        return "only a relay has a mailbox"
+    if EVENTS[event] in storage_events.EVENTS and route != "storage":
+        return "it needs a storage"
+    return "only versions are pruned" * (event == "racing prune" and "versions" not in features)
+
+
+def play(world: World, only: list[str], is_brief: bool = False) -> None:
     world.set_up()
     signer = None
     if world.chance(0.6):
@@ -32,9 +44,10 @@ def play(world: World, events: list[str]) -> None:
         world.say(f"{feature.name}: {device}")
         feature.act(device)
     world.sync(world.devices)
-    for number, names in enumerate(choose_events(world, events or [*EVENTS]), 1):
+    rounds = [only] if is_brief else choose_events(world, only or [*EVENTS])
+    for number, names in enumerate(rounds, 1):
         play_round(world, names)
-        world.sync(world.devices if number == ROUNDS else [world.pick()])
+        world.sync(world.devices if number == len(rounds) else [world.pick()])
     if signer and signer in world.revoked:
         # It may have sealed its excluded changes, and only --stolen voids such a snapshot.
         world.founder.cli(f"access revoke lab {signer.id} --stolen --offline")
@@ -44,16 +57,11 @@ def play(world: World, events: list[str]) -> None:
     inspect_stores(world)
 
 
-def go_offline(device: Device) -> None:
-    """Directly after a sync, the model knows exactly which facts the device has."""
-    device.stop()
-    device.exposed = False
-
-
-def choose_events(world: World, events: list[str]) -> list[list[str]]:
+def choose_events(world: World, allowed: list[str]) -> list[list[str]]:
     """Two events of each round are taken in turn, so that eight consecutive seeds have each event
     on each route. The order of the turns changes after 32 seeds."""
-    possible = [name for name in events if (name, world.route_name) not in INAPPLICABLE]
+    features = [feature.name for feature in world.features]
+    possible = [name for name in allowed if not why_inapplicable(name, world.route_name, features)]
     Random(f"{world.route_name} {world.seed // 32}").shuffle(possible)
     first = world.seed // len(in_turn(world.route_name == "storage")) * 2 * ROUNDS
     names = [possible[(first + turn) % len(possible)] for turn in range(2 * ROUNDS)]

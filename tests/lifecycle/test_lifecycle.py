@@ -24,11 +24,10 @@ from pathlib import Path
 
 import faults
 import pairs
-from events import EVENTS
 from feature import discover
 from links import CONDITIONS, GOOD
 from routes import in_turn
-from sequence import play
+from sequence import EVENTS, play, why_inapplicable
 from shell import Mismatch, Shell
 from world import World
 
@@ -63,6 +62,7 @@ def open_shell(args: argparse.Namespace) -> Iterator[Shell]:
         folder = shell.enter_context(tempfile.TemporaryDirectory(prefix="lifecycle-"))
         shell.callback(os.chdir, os.getcwd())
         os.chdir(folder)
+        os.environ["XDG_STATE_HOME"] = f"{folder}/state"  # A first push writes its key there.
         yield shell
 
 
@@ -76,16 +76,18 @@ def run_fault(name: str, args: argparse.Namespace) -> bool:
 def run_seed(seed: int, args: argparse.Namespace) -> Outcome:
     routes = in_turn(args.storage)
     route, begin = routes[seed % len(routes)], time.monotonic()
+    used_s = sum(os.times()[:4])
     link = GOOD if args.storage else CONDITIONS[(seed - 1) // len(routes) % len(CONDITIONS)]
     with open_shell(args) as shell:
         world = World(shell, seed, route, args.features, link)
         try:
-            play(world, args.events)
+            play(world, args.events, args.in_order)
         except Exception as error:
             if args.keep:
+                world.route.save()
                 subprocess.run(["cp", "-a", ".", args.keep / str(seed)])
             replay = shlex.join(["python3", sys.argv[0], f"--build={args.build}", f"--seed={seed}",
-                                 *["--storage"] * args.storage,
+                                 *["--storage"] * args.storage, *["--in-order"] * args.in_order,
                                  *(f"--feature={name}" for name in args.features),
                                  *(f"--event={name}" for name in args.events)])
             return Outcome("\n".join([f"# The commands of seed {seed}:", *shell.transcript,
@@ -93,7 +95,8 @@ def run_seed(seed: int, args: argparse.Namespace) -> Outcome:
                                       f"replay: {replay}"]), None)
     steps = [line for line in shell.transcript if line.startswith("\n#")]
     summary = (f"ok seed {seed} ({route}, {link.name}): {len(steps)} steps with checksum "
-               f"{zlib.crc32(''.join(steps).encode()):08x}, {time.monotonic() - begin:.0f} s")
+               f"{zlib.crc32(''.join(steps).encode()):08x}, {time.monotonic() - begin:.0f} s, "
+               f"{sum(os.times()[:4]) - used_s:.0f} s of CPU")
     return Outcome("\n".join([*(shell.transcript if args.verbose else ()), summary]), world.covered)
 
 
@@ -124,6 +127,7 @@ def parse_arguments() -> argparse.Namespace:
         choices=[kind.name for kind in discover()], help="use only this feature; may be repeated")
     add("--event", dest="events", action="append", default=[], choices=EVENTS,
         help="use only this event; may be repeated")
+    add("--in-order", action="store_true", help="play each --event once, in the given order")
     add("--storage", action="store_true", help="sync only through a directory or MinIO")
     add("--faults", action="store_true", help="instead, show that the checks notice faults")
     add("--keep", type=absolute, help="copy the nodes of failing seeds into this folder")
@@ -134,6 +138,10 @@ def parse_arguments() -> argparse.Namespace:
         parser.error(f"{args.build} is incomplete; run 'make meshnode drivers python'")
     if args.seeds < 1 or args.jobs < 1:
         parser.error("--seeds and --jobs must be at least 1")
+    for event in args.events if args.in_order else ():
+        for route in in_turn(args.storage):
+            if reason := why_inapplicable(event, route, args.features):
+                parser.error(f"cannot play '{event}': {reason}")
     return args
 
 
@@ -142,7 +150,8 @@ def main() -> int:
     if not args.in_namespace:
         enter_namespace()
     if args.faults:
-        return int(False in [run_fault(name, args) for name in faults.FAULTS])
+        return int(False in [run_fault(name, args) for name in faults.FAULTS
+                             if not args.features or name.rpartition(" ")[2] in args.features])
     if args.keep:
         args.keep.mkdir(parents=True, exist_ok=True)
     counts: Counter[tuple[str, str]] = Counter()
@@ -161,7 +170,7 @@ def main() -> int:
         finally:
             pool.shutdown(cancel_futures=True)
     is_complete = bool(counts) and pairs.report(counts, args.in_namespace, args.features,
-                                                in_turn(args.storage))
+                                                args.events, in_turn(args.storage))
     print(f"{args.seeds - len(failed)} of {args.seeds} seeds passed"
           + (f"; failed: {sorted(failed)}" if failed else ""))
     return 1 if failed or (args.all_pairs and not is_complete) else 0

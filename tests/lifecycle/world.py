@@ -68,7 +68,7 @@ class World:
 
     def record(self, device: Device, topic: str, key: str, value: Any, version: str = "") -> Fact:
         fact = Fact(topic, key, value, device.name, set(self.model.about(topic, key)),
-                    version=version)
+                    version=version, ahead_s=max(0, device.ahead_s))
         self.model.facts.append(fact)
         device.knows.add(fact)
         return fact

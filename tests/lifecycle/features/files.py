@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Files: every device ends up with the bytes of each live or tagged file, and of its siblings."""
 
+from pathlib import Path
+
 from device import Device
 from keyed import FileRegisters
-from shell import word_of
+from shell import expect, word_of
 
 
 class Files(FileRegisters):
@@ -34,6 +36,16 @@ class Files(FileRegisters):
     def check(self, device: Device) -> None:
         self.world.eventually(lambda: device.http("wait?content&timeout=0.2"))
         super().check(device)
+
+    def read_storage(self, reader: Device, is_whole: bool) -> None:
+        """Without its last envelopes, a log shows an earlier state."""
+        reader.cli("storage sync lab", check=is_whole)
+        for key, word in self.view(self.world.founder).items():
+            self.shell.remove("download")
+            if reader.cli(f"get lab files {key} --file download", check=is_whole).code == 0:
+                found = word_of(Path("download").read_bytes())
+                if is_whole or found not in [old.value for old in self.model.about("files", key)]:
+                    expect(f"{key} from the storage", found, word)
 
     def read_conflicts(self, device: Device) -> dict[str, list[str]]:
         if not super().read_conflicts(device):

@@ -33,6 +33,7 @@ class Jobs(Feature):
     commits_later = True
 
     def set_up(self, founder: Device) -> None:
+        self.trainer = founder
         self.top = Path(founder.name, "jobs")
         self.step = 0
         self.added: set[Device] = set()
@@ -55,7 +56,7 @@ class Jobs(Feature):
         self.log.executescript(statement)
 
     def can_act(self, device: Device) -> bool:
-        return device is self.world.founder and not device.recovering and not device.old_id
+        return device is self.trainer and not device.recovering and not device.old_id
 
     def act(self, device: Device) -> None:
         self.step = step = self.step + 1
@@ -78,7 +79,7 @@ class Jobs(Feature):
     def settle(self, device: Device) -> None:
         if device not in self.added:
             self.shell.mkdir(f"{device}/jobs")
-            option = "" if device is self.world.founder else "--receive-only"
+            option = "" if device is self.trainer else "--receive-only"
             device.cli(f"folder add lab {device}/jobs {option}")
             self.added.add(device)
 
@@ -86,7 +87,7 @@ class Jobs(Feature):
         step = self.view(device)["step"]
         for tagged in range(max(1, step - 1), step + 1):
             self.check_tag(device, tagged)
-        if device is not self.world.founder:
+        if device is not self.trainer:
             self.world.eventually(lambda: self.check_directory(device, step))
         self.stale.discard(device)
 
