@@ -410,9 +410,9 @@ def large(files):
     files.checks.that(answer.code == 2 and "line 2504" in answer.err and not files.held(name),
                       "a key from much earlier in the file", answer)
     pairs = "".join(f'{{"key":"{i}","value":1}}\n' for i in (*order, 7))
-    answer = files.node.json("import", "s", files.fresh(), "-", data=pairs)
-    files.checks.that(answer.code == 2 and "line 2504" in answer.err and "2,000 rows" in answer.err,
-                      "a key of an earlier transaction", answer)
+    answer = files.node.json("import", "s", name, "-", data=pairs)
+    files.checks.that(answer.code == 2 and "line 2504" in answer.err and not files.held(name),
+                      "a key of an earlier batch, before any write", answer)
     answer = files.node.json("import", "s", files.fresh(), "-", "--replace", data=pairs).one()
     files.checks.equal((answer.get("rows"), answer.get("replaced")), (2504, 1), "replaced values")
     name = files.fresh()

@@ -129,22 +129,6 @@ static int import_repeated(struct import *import, const json_t *row)
     return import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, message);
 }
 
-/* Commits a full batch. The commit is durable, because the duplicate check for later rows reads it
- * from the store. */
-static int import_commit_batch(struct import *import)
-{
-    int code = import_commit(import, MESHSYNC_ACK_DURABLE);
-    meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status = code == CLI_EXIT_DONE && !import->is_trial
-                                 ? duplicates_commit(&import->seen, &error)
-                                 : MESHSYNC_OK;
-    if (status != MESHSYNC_OK) {
-        return import_fail(import, status, meshsync_error_reason(&error),
-                           error.message[0] != '\0' ? error.message : meshsync_strerror(status));
-    }
-    return code;
-}
-
 int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes)
 {
     struct row_error error = {.status = MESHSYNC_OK};
@@ -190,7 +174,7 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
     bool full = import->rows_pending >= IMPORT_ROWS_MAX ||
                 import->target.ops_count >= IMPORT_OPS_MAX ||
                 input_bytes - import->bytes_pending_at >= IMPORT_BYTES_MAX;
-    return full ? import_commit_batch(import) : CLI_EXIT_DONE;
+    return full ? import_commit(import, MESHSYNC_ACK_DURABLE) : CLI_EXIT_DONE;
 }
 
 static int import_jsonl(struct import *import)
@@ -456,7 +440,6 @@ static int import_pass(struct import *import, const struct file_input *input, bo
     struct file_cursor cursor = {.input = input};
     import->input = file_cursor_input(&cursor);
     import->is_trial = is_trial;
-    import->target.seen = is_trial ? NULL : &import->seen;
     const int code = strcmp(import->format, "csv") == 0    ? import_csv(import)
                      : strcmp(import->format, "json") == 0 ? import_json(import)
                                                            : import_jsonl(import);
@@ -466,7 +449,11 @@ static int import_pass(struct import *import, const struct file_input *input, bo
 
 int import_values(struct import *import, const struct file_input *input)
 {
+    struct hash_set seen = {.slots = NULL};
+    import->target.seen = &seen;
     const int code = import_pass(import, input, true);
+    import->target.seen = NULL;
+    free(seen.slots);
     return code == CLI_EXIT_DONE ? import_pass(import, input, false) : code;
 }
 
@@ -577,9 +564,7 @@ static int import_into(struct import *import, const char *name)
     }
     import->target.collection = name;
     import->target.type = info.type;
-    duplicates_init(&import->seen, import->space, name);
     code = import_table(import);
-    duplicates_fini(&import->seen);
     if (code == CLI_EXIT_DONE && import->is_new && import->txns == 0) {
         return import_lacks_target(ctx, name, "the file has no rows");
     }

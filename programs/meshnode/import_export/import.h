@@ -26,7 +26,6 @@ struct import {
     bool is_new;   /* True while the collection does not exist. */
     bool is_trial; /* True in the first pass over keys and values, which commits nothing. */
     struct row_target target;
-    struct duplicates seen;
     struct write_ack ack;
     meshsync_token token;      /* Version of the last committed transaction. */
     uint64_t rows_pending;     /* Number of rows in the open transaction. */

@@ -54,7 +54,7 @@ static bool row_put(struct row_target *target, const struct field_path *fields,
     meshsync_status status = meshsync_txn_put(target->txn, target->collection, &path, value,
                                               &target->condition, &failure);
     if (status == MESHSYNC_OK && target->seen != NULL) {
-        status = duplicates_add(target->seen, &path, &before, &failure);
+        status = duplicates_add(target->seen, &path, &before);
     }
     target->repeated = target->repeated || before;
     return row_check(error, status, &failure);

@@ -18,11 +18,11 @@ struct row_target {
     struct tables *tables; /* Borrowed, or NULL. Checks the rows that are stored as given. */
     meshsync_txn *txn;
     const char *collection;
-    int32_t type;            /* enum meshsync_collection_type. */
-    uint64_t ttl_ms;         /* Value of --ttl, for rows without an expiry time. */
-    uint64_t ops_count;      /* Incremented for every write. */
-    struct duplicates *seen; /* Paths written so far, or NULL to skip the duplicate check. */
-    bool repeated;           /* True if a put has overwritten an earlier put to the same path. */
+    int32_t type;          /* enum meshsync_collection_type. */
+    uint64_t ttl_ms;       /* Value of --ttl, for rows without an expiry time. */
+    uint64_t ops_count;    /* Incremented for every write. */
+    struct hash_set *seen; /* Paths written so far, or NULL to skip the duplicate check. */
+    bool repeated;         /* True if a put has overwritten an earlier put to the same path. */
     meshsync_condition condition; /* For puts and deletes. */
     bool has_files;               /* A reference to a file was written. */
 };
