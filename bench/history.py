@@ -20,7 +20,7 @@ from s3_providers import Amazon  # noqa: E402
 from s3_proxy import Proxy, Request, Response  # noqa: E402
 
 MESHNODE = os.environ.get("MESHNODE", ROOT / "build/meshnode")
-KINDS = ("log", "keys", "index", "packs", "listings")
+KINDS = ("log", "summary", "keys", "index", "packs", "listings")
 FILE_BYTES = 200  # A smaller file would be part of its reference, and need no pack.
 type Answers = list[tuple[str, int]]  # The kind and the size of each.
 
@@ -68,6 +68,7 @@ class Bench:
         def rule(request: Request) -> Response:
             response = bucket(request)
             kind = "listings" if "prefix" in request.query else request.target.split("/")[3]
+            kind = "summary" if "/log/sum-" in request.target else kind
             answers.append((kind, len(response.body)))
             return response
 
@@ -75,23 +76,33 @@ class Bench:
         self.run(who, *words, "--storage", "s3://bucket/data", **more)
         return answers
 
-    def job(self, what: str, key: str) -> None:
-        home = self.folder / "job"
+    def keep(self, name: str) -> Path:
+        copy = self.folder / name / "data"
+        shutil.copytree(self.data, copy)
+        shutil.copy(self.data.with_suffix(".mesh"), copy.parent)
+        return copy
+
+    def job(self, what: str, key: str, data: Path | None = None) -> None:
+        home, data = self.folder / "job", data or self.data
         home.mkdir()
-        shutil.copy(self.data.with_suffix(".mesh"), home)
+        shutil.copy(data.with_suffix(".mesh"), home)
         show(what, self.measure(self.copy_storage(), "job", "pull", MESHNODE_KEY=key))
-        for path in self.data.iterdir():
+        for path in data.iterdir():
             assert (home / "data" / path.name).read_bytes() == path.read_bytes(), path
         shutil.rmtree(home)
 
     def ageing(self, versions: list[int]) -> None:
         key = self.run("owner", "share", "data", "--read-key", "ci")
-        choose = random.Random(1).randrange
+        choose, kept = random.Random(1).randrange, {}
         for version in range(2, max(versions) + 1):
             self.edit(choose(self.files))
             self.run("owner", "push", "data")
             if version in versions:
                 self.job(f"Job at version {version:,}", key)
+            if max(versions) - version in (10, 100):
+                kept[version] = self.keep(f"version-{version}")
+        for version, data in kept.items():
+            self.job(f"Job for version {version:,} of {max(versions):,}", key, data)
         self.run("owner", "prune", "data", "--keep", "10", "--yes", "--grace", "0")
         self.job("Job after a prune to 10 versions", key)
 
@@ -110,7 +121,7 @@ def main() -> None:
     parser.add_argument("--versions", type=int, nargs="*", default=[10, 100, 1000],
                         help="where to measure; each version changes one random file")
     options = parser.parse_args()
-    print(f"| Command | Requests | Bytes | {' | '.join(KINDS)} |\n{'| --- ' * 8}|")
+    print(f"| Command | Requests | Bytes | {' | '.join(KINDS)} |\n{'| --- ' * (len(KINDS) + 3)}|")
     with tempfile.TemporaryDirectory() as folder, Proxy(0) as proxy:
         bench = Bench(Path(folder), proxy, options.files)
         if options.versions:

@@ -42,6 +42,7 @@ struct msy_bulk_file {
     struct msy_content_root old_root;
 };
 
+struct msy_packs; /* See storage/packs.h. */
 struct msy_bulk_fetch {
     int dir_fd; /* The staging directory, opened with O_RDONLY. */
     uint64_t count;
@@ -49,7 +50,8 @@ struct msy_bulk_fetch {
      * ascending order, which should be the order of the paths. */
     meshsync_status (*get)(void *user, uint64_t index, struct msy_bulk_file *file);
     void *user;
-    uint64_t failed_index; /* Output: the file that a failure concerns, or `count`. */
+    struct msy_packs *packs; /* Unless NULL, the only source, in place of the space's storage. */
+    uint64_t failed_index;   /* Output: the file that a failure concerns, or `count`. */
 };
 
 /* Gives each name a verified, durable file of its own, with the permissions of a new file in that

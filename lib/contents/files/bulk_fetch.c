@@ -411,7 +411,9 @@ static meshsync_status bulk_download(struct bulk *bulk, meshsync_status status)
         (void *)bulk->wants.data, bulk->wants.len / sizeof *read.wants, bulk_take_chunks, bulk};
     const struct msy_cstore_progress progress = {.report = bulk_tick, .user = bulk};
     bulk->has_failed_here = status != MESHSYNC_OK;
-    if (status == MESHSYNC_OK && read.count > 0) {
+    if (status == MESHSYNC_OK && read.count > 0 && bulk->given->packs != NULL) {
+        status = msy_pack_hooks.read_for(bulk->given->packs, &read, &progress, &bulk->call.error);
+    } else if (status == MESHSYNC_OK && read.count > 0) {
         status = bulk->packs == NULL ? msy_pack_hooks.open(bulk->call.space, &progress,
                                                            &bulk->packs, &bulk->call.error)
                                      : status;
@@ -427,7 +429,7 @@ static meshsync_status bulk_download(struct bulk *bulk, meshsync_status status)
     msy_buf_reset(&bulk->wants);
     bulk->resumed_count = 0;
     if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED || bulk->has_failed_here ||
-        !bulk_has_other_source(bulk)) {
+        bulk->given->packs != NULL || !bulk_has_other_source(bulk)) {
         return status;
     }
     msy_error_clear(&bulk->call.error);
@@ -684,7 +686,8 @@ static meshsync_status bulk_stage_all(struct bulk *bulk)
         status = bulk_select(bulk, i);
         bulk->call.progress.total_bytes += bulk->file.root.size;
     }
-    if (status == MESHSYNC_OK && msy_pack_hooks.has_storage(bulk->call.space)) {
+    if (status == MESHSYNC_OK &&
+        (bulk->given->packs != NULL || msy_pack_hooks.has_storage(bulk->call.space))) {
         status = bulk_stage_from_storage(bulk);
     }
     for (uint64_t next = 0; status == MESHSYNC_OK && (next < count || bulk->count > 0);) {

@@ -48,6 +48,9 @@ struct msy_pack_hooks {
     meshsync_status (*release)(struct msy_packs *packs); /* See msy_packs_release(). */
     /* Fails unless all wants are done. A missing or damaged one does not stop the others. */
     meshsync_status (*read)(struct msy_packs *packs, const struct msy_pack_read *read);
+    /* The same for packs that the caller has not opened, and that report elsewhere. */
+    meshsync_status (*read_for)(struct msy_packs *packs, const struct msy_pack_read *read,
+                                const struct msy_cstore_progress *progress, meshsync_error *error);
     /* Reads the files of a tag or, with NULL, all objects, which it adds to `report`. Returns
      * E_STORE_CORRUPT, and names the files, unless a new node could get them all. */
     meshsync_status (*verify)(struct msy_packs *packs, const char *tag,

@@ -39,6 +39,8 @@ struct msy_wc_call {
     meshsync_node *node;
     meshsync_space *space;
     struct msy_key_node key;
+    /* The command may set this first. See struct msy_key_request. */
+    meshsync_status (*shortcut)(void *call, const char *url, meshsync_error *error);
     struct msy_wc_storage storage;
     char directory[PATH_MAX]; /* The node's folder, or "" for the node of a read key. */
     bool has_synced;          /* Another member, a relay or the storage has answered. */

@@ -290,7 +290,12 @@ static meshsync_status key_read_storage(const struct msy_key_request *request,
                                               .stall_ms = request->timeout_ms};
     meshsync_error *problem = &opened->storage_problem;
     meshsync_status status =
-        url != NULL ? meshsync_storage_locate(opened->space, url, problem) : MESHSYNC_OK;
+        request->shortcut != NULL ? request->shortcut(request->user, url, problem) : MESHSYNC_E_END;
+    if (status != MESHSYNC_E_END) {
+        opened->took_shortcut = opened->has_read_storage = status == MESHSYNC_OK;
+        return problem->status = status;
+    }
+    status = url != NULL ? meshsync_storage_locate(opened->space, url, problem) : MESHSYNC_OK;
     status =
         status == MESHSYNC_OK ? meshsync_storage_sync(opened->space, &options, problem) : status;
     for (int i = 1; status == MESHSYNC_E_BUSY && i < MSY_WC_MOVES_MAX; i++) {
@@ -322,6 +327,9 @@ static meshsync_status key_sync(const struct msy_key_request *request, struct ms
         request->storage == NULL && pinned != NULL && pinned[0] != '\0' &&
         strcmp(pinned, own) != 0) {
         status = key_read_storage(request, opened, pinned);
+    }
+    if (opened->took_shortcut) {
+        return status;
     }
     status = status != MESHSYNC_E_CANCELLED ? key_check(opened, &sources, error) : status;
     status = status == MESHSYNC_OK ? key_connect(request, opened, error) : status;

@@ -22,6 +22,9 @@ struct msy_key_request {
     size_t peers_count;
     uint64_t timeout_ms; /* The time without progress after which the first sync fails. */
     meshsync_status (*tick)(void *user); /* Called during that wait, which an error ends. */
+    /* Unless NULL, it is tried before each storage's log, and returns E_END if that is needed. Its
+     * success ends the opening, with a node that has no changes. `url` may be NULL. */
+    meshsync_status (*shortcut)(void *user, const char *url, meshsync_error *error);
     void *user;
 };
 
@@ -29,7 +32,7 @@ struct msy_key_node {
     meshsync_node *node; /* Public handles. */
     meshsync_space *space;
     struct msy_key_folder *folder;
-    bool is_started, has_read_storage;
+    bool is_started, has_read_storage, took_shortcut;
     meshsync_error storage_problem;
 };
 

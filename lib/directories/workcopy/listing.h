@@ -106,6 +106,9 @@ typedef meshsync_status (*msy_wc_value_fn)(void *user, meshsync_bytes key,
                                            const meshsync_entry *found);
 meshsync_status msy_wc_each_value(struct msy_wc_call *call, const char *collection, const char *at,
                                   msy_wc_value_fn visit, void *user);
+/* Returns E_PROTOCOL for a path that occurs twice, or lies below a file or link. */
+meshsync_status msy_wc_listing_check(struct msy_wc_call *call,
+                                     const struct msy_wc_listing *listing);
 /* Reads the files at a tag or token. Set listing->is_file first. Returns E_PROTOCOL for a path that
  * is not allowed or lies below a file or link. The caller checks the hash and the links. */
 meshsync_status msy_wc_listing_read(struct msy_wc_call *call, const char *collection,

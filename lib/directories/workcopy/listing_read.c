@@ -137,20 +137,27 @@ static meshsync_status listing_read_value(void *user, meshsync_bytes key,
     return msy_wc_listing_add(reader->call, reader->listing, &entry);
 }
 
+meshsync_status msy_wc_listing_check(struct msy_wc_call *call, const struct msy_wc_listing *listing)
+{
+    struct msy_wc_entry entry = {.path = ""};
+    for (uint32_t i = 0; i < listing->count; i++) {
+        const char *previous = entry.path;
+        msy_wc_listing_at(listing, i, &entry);
+        if (strcmp(previous, entry.path) == 0 ||
+            (listing->is_file
+                 ? i > 0 || entry.kind != MSY_CONTENT_FILE || strchr(entry.path, '/') != NULL
+                 : entry.kind != MSY_CONTENT_DIRECTORY && msy_wc_listing_is_parent(listing, i))) {
+            return listing_refuse(call, entry.path);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_wc_listing_read(struct msy_wc_call *call, const char *collection,
                                     const char *at, struct msy_wc_listing *listing)
 {
     struct listing_reader reader = {call, listing};
-    struct msy_wc_entry entry;
     meshsync_status status = msy_wc_each_value(call, collection, at, listing_read_value, &reader);
     status = status == MESHSYNC_OK ? msy_wc_listing_finish(call, listing) : status;
-    for (uint32_t i = 0; status == MESHSYNC_OK && i < listing->count; i++) {
-        msy_wc_listing_at(listing, i, &entry);
-        if (listing->is_file
-                ? i > 0 || entry.kind != MSY_CONTENT_FILE || strchr(entry.path, '/') != NULL
-                : entry.kind != MSY_CONTENT_DIRECTORY && msy_wc_listing_is_parent(listing, i)) {
-            status = listing_refuse(call, entry.path);
-        }
-    }
-    return status;
+    return status == MESHSYNC_OK ? msy_wc_listing_check(call, listing) : status;
 }

@@ -10,6 +10,7 @@
 #include "workcopy/remote.h"
 #include "workcopy/session.h"
 #include "workcopy/storage.h"
+#include "workcopy/summary.h"
 #include "workcopy/update.h"
 
 enum { PULL_PINS_BYTES_MAX = 16 << 20 }; /* The paths of about 100,000 pins. */
@@ -240,15 +241,17 @@ static void pull_mention_others(struct pull *pull, const char *at)
                     heads->ids[0], heads->ids[1]);
     } else if (heads->count == 1 && at == NULL && pull->sides_count == 0 &&
                strcmp(heads->main, base) != 0 &&
-               (msy_wc_ancestor(call, &base, 1, heads->main, ancestor) != MESHSYNC_OK ||
-                strcmp(ancestor, heads->main) != 0)) {
+               (pull->goal.summarized != NULL
+                    ? pull->goal.summarized->is_behind
+                    : msy_wc_ancestor(call, &base, 1, heads->main, ancestor) != MESHSYNC_OK ||
+                          strcmp(ancestor, heads->main) != 0)) {
         msy_wc_note(call, "the newer version %s exists; pull with --at main to get and pin it",
                     heads->main);
     }
 }
 
-meshsync_status msy_wc_pull_to(struct msy_wc_call *call, const struct msy_wc_manifest *manifest,
-                               const char *at)
+static meshsync_status pull_run(struct msy_wc_call *call, const struct msy_wc_manifest *manifest,
+                                const char *at, struct msy_wc_summarized *summarized)
 {
     struct pull *pull = msy_new(call->alloc, sizeof *pull);
     if (pull == NULL) {
@@ -258,8 +261,8 @@ meshsync_status msy_wc_pull_to(struct msy_wc_call *call, const struct msy_wc_man
     if (call->pin_error.status == MESHSYNC_E_NOT_FOUND) {
         msy_wc_storage_pin(call);
     }
-    pull->goal =
-        (struct msy_wc_goal){.manifest = manifest, .heads = &pull->heads, .only = pull->only};
+    pull->goal = (struct msy_wc_goal){
+        .manifest = manifest, .heads = &pull->heads, .summarized = summarized, .only = pull->only};
     meshsync_status status = msy_wc_refuse_synced(call);
     if (status == MESHSYNC_OK && call->options.only_count > 0) {
         status = msy_wc_only_format(call, pull->only);
@@ -268,7 +271,9 @@ meshsync_status msy_wc_pull_to(struct msy_wc_call *call, const struct msy_wc_man
     } else {
         memcpy(pull->only, call->record.state.only, sizeof pull->only);
     }
-    if (status == MESHSYNC_OK && strcmp(manifest->format, MSY_WC_FORMAT) == 0) {
+    if (summarized != NULL) {
+        pull->heads = summarized->heads;
+    } else if (status == MESHSYNC_OK && strcmp(manifest->format, MSY_WC_FORMAT) == 0) {
         status = msy_wc_heads_get(call, &pull->heads);
     }
     status = status == MESHSYNC_OK ? pull_choose(pull, at) : status;
@@ -277,6 +282,62 @@ meshsync_status msy_wc_pull_to(struct msy_wc_call *call, const struct msy_wc_man
     }
     msy_free(call->alloc, pull, sizeof *pull);
     return status;
+}
+
+meshsync_status msy_wc_pull_to(struct msy_wc_call *call, const struct msy_wc_manifest *manifest,
+                               const char *at)
+{
+    return pull_run(call, manifest, at, NULL);
+}
+
+/* Only the log can explain a failure, so the pull is then repeated with it, and reported again. */
+static meshsync_status pull_summarized(struct msy_wc_call *call, struct msy_wc_summarized *found)
+{
+    static const struct msy_wc_manifest manifest = {.format = MSY_WC_FORMAT,
+                                                    .collection = MSY_WC_FILES};
+    meshsync_workcopy_report *report = call->report;
+    const size_t notes = report->notes_count;
+    const meshsync_status status = pull_run(call, &manifest, NULL, found);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
+        return status;
+    }
+    report->notes_count = notes;
+    report->files_count = 0;
+    report->added = report->modified = report->removed = report->bytes = 0;
+    msy_wc_phase(call, MESHSYNC_WORKCOPY_CONNECTING);
+    return MESHSYNC_E_END;
+}
+
+static meshsync_status pull_shortcut(void *user, const char *url, meshsync_error *error)
+{
+    struct msy_wc_call *call = user;
+    struct msy_wc_summarized *found = msy_new(call->alloc, sizeof *found);
+    if (found == NULL) {
+        return MESHSYNC_E_END;
+    }
+    call->node = call->key.node;
+    call->space = call->key.space;
+    meshsync_status status = msy_wc_summarized_read(call, url, found);
+    status = status == MESHSYNC_OK ? pull_summarized(call, found) : status;
+    msy_wc_summarized_fini(found);
+    msy_free(call->alloc, found, sizeof *found);
+    call->node = NULL;
+    call->space = NULL;
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+        *error = *call->error;
+    }
+    return status;
+}
+
+/* True if the pull needs to know no more of the history than the pinned version and the base. */
+static bool pull_is_plain(const struct msy_wc_call *call)
+{
+    const struct msy_wc_state *state = &call->record.state;
+    return call->options.at == NULL && call->pin_error.status == MESHSYNC_OK &&
+           msy_wc_is_id(msy_key_name(call->pin.version.name)) &&
+           !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE) && state->pushing.name[0] == '\0' &&
+           (state->base.name[0] == '\0' ||
+            memcmp(state->space, call->pin.space, sizeof state->space) == 0);
 }
 
 /* A mistyped path must not get a record. */
@@ -314,8 +375,12 @@ static meshsync_status pull_path(struct msy_wc_call *call, const void *path)
         memcpy(call->pin.space, state->space, sizeof state->space);
         call->pin.version = state->pulling; /* An interrupted clone has written no pin yet. */
     }
+    call->shortcut = status == MESHSYNC_OK && pull_is_plain(call) ? pull_shortcut : NULL;
     status =
         status == MESHSYNC_OK ? msy_wc_open_space(call, MSY_WC_WRITES | MSY_WC_USES_KEY) : status;
+    if (call->key.took_shortcut) {
+        return status;
+    }
     status = status == MESHSYNC_OK ? msy_wc_pull_begin(call, &manifest) : status;
     return status == MESHSYNC_OK ? msy_wc_pull_to(call, &manifest, at) : status;
 }

@@ -255,6 +255,7 @@ meshsync_status msy_wc_open_key(struct msy_wc_call *call, const char *keys, cons
                                             .peers_count = count,
                                             .timeout_ms = call->options.timeout_ms,
                                             .tick = session_tick,
+                                            .shortcut = call->shortcut,
                                             .user = call};
     msy_wc_phase(call, MESHSYNC_WORKCOPY_CONNECTING);
     const meshsync_status status = msy_key_node_open(&request, &call->key, call->error);

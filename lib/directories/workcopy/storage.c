@@ -23,6 +23,7 @@
 #include "workcopy/report.h"
 #include "workcopy/revive.h"
 #include "workcopy/scan.h"
+#include "workcopy/summary.h"
 
 #define STORAGE_STAMP_NAME "stored"
 enum { STORAGE_STAMP_BYTES = 16 };
@@ -150,6 +151,9 @@ meshsync_status msy_wc_storage_announce(struct msy_wc_call *call)
     status = status == MESHSYNC_OK ? storage_confirm_tags(call, NULL, &lack) : status;
     if (lack.status != MESHSYNC_OK) {
         msy_wc_note(call, "%s", lack.message);
+    }
+    if (status == MESHSYNC_OK && call->storage.session->sent > 0) {
+        status = msy_wc_summary_renew(call, NULL);
     }
     if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
         return status;
@@ -574,13 +578,14 @@ meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
     }
     if (status == MESHSYNC_OK) {
         storage_note_guests(call);
+        status = msy_wc_summary_renew(call, delivery->version->ref.name);
     }
     return status;
 }
 
 /* ---- Pruning ---- */
 
-/* Replaces the storage's log with a snapshot and the kept versions, because every job downloads it.
+/* Replaces the storage's log with a snapshot and the kept versions, because new nodes download it.
  * The log is also replaced if an interrupted prune has compacted only this node. */
 static meshsync_status storage_compact(struct msy_wc_call *call)
 {
@@ -624,6 +629,7 @@ meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
         status == MESHSYNC_OK ? msy_packs_prune(call->storage.packs, &pruning, &pruned) : status;
     call->report->bytes += pruned.freed_bytes;
     status = status == MESHSYNC_OK ? storage_compact(call) : status;
+    status = status == MESHSYNC_OK ? msy_wc_summary_renew(call, NULL) : status;
     if (status == MESHSYNC_OK && pruned.wait_ms > 0) {
         msy_wc_note(call,
                     "unused files stay in the storage, because a network file system may not list "

@@ -18,6 +18,7 @@
 #include "workcopy/remote.h"
 #include "workcopy/session.h"
 #include "workcopy/storage.h"
+#include "workcopy/summary.h"
 
 static bool update_is_live(const struct msy_wc_update *update)
 {
@@ -166,6 +167,12 @@ static meshsync_status update_read_target(struct msy_wc_update *update,
     struct msy_wc_call *call = update->call;
     char shown[MSY_WC_SHOWN_BYTES];
     bool is_exact = false;
+    if (update->summarized != NULL) {
+        update->version = update->summarized->version;
+        update->target = update->summarized->files;
+        update->summarized->files = (struct msy_wc_listing){.count = 0};
+        return update_check_selection(update);
+    }
     meshsync_status status = update_is_live(update) ? update_read_tag(update, goal, &is_exact)
                                                     : update_read_version(update, goal, &is_exact);
     if (status == MESHSYNC_E_NOT_FOUND && msy_wc_storage_fail(call) != MESHSYNC_OK) {
@@ -207,6 +214,10 @@ static meshsync_status update_read_base(struct msy_wc_update *update)
     const struct msy_wc_state *state = &call->record.state;
     meshsync_space *pinned = call->space;
     struct msy_wc_tag tag;
+    if (update->summarized != NULL) {
+        update->is_base_kept = true;
+        return msy_wc_listing_load(call, &state->base, &update->base);
+    }
     meshsync_status status = msy_wc_find_space(call, state->space, &call->space);
     update->is_base_kept =
         state->base.name[0] == '\0' ||
@@ -567,6 +578,7 @@ meshsync_status msy_wc_update(struct msy_wc_call *call, const struct msy_wc_goal
     }
     update->call = call;
     update->manifest = goal->manifest;
+    update->summarized = goal->summarized;
     update->only = goal->only;
     update->merges = msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE);
     update->forces = msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE);

@@ -16,6 +16,7 @@ enum { MSY_WC_STAGED_NAME_BYTES = 34 };
 struct msy_wc_goal {
     const struct msy_wc_manifest *manifest;
     const struct msy_wc_heads *heads;
+    struct msy_wc_summarized *summarized; /* Unless NULL, the target. The update takes its files. */
     const char *name, *only;
     const uint8_t *hash; /* The listing hash that the pin requires, or NULL. */
     /* These two say which local changes a merge keeps. */
@@ -42,6 +43,7 @@ struct msy_wc_step {
 struct msy_wc_update {
     struct msy_wc_call *call;
     const struct msy_wc_manifest *manifest;
+    struct msy_wc_summarized *summarized;
     const char *only; /* The new selection. */
     struct msy_wc_version version, other;
     struct msy_wc_cache cache;

@@ -12,6 +12,7 @@
 #include "fs/fs.h"
 #include "secure/crypto.h"
 #include "workcopy/report.h"
+#include "workcopy/summary.h"
 #include "workcopy/update.h"
 
 struct stage {
@@ -137,6 +138,7 @@ static meshsync_status stage_fetch(struct stage *stage, uint32_t count)
     struct msy_bulk_fetch fetch = {
         .dir_fd = stage->update->staged_fd, .count = count, .get = stage_describe, .user = stage};
     meshsync_error cause = {0};
+    fetch.packs = stage->update->summarized != NULL ? stage->update->summarized->packs : NULL;
     msy_wc_phase(call, MESHSYNC_WORKCOPY_FETCHING);
     const meshsync_status status = msy_bulk_fetch(call->space, &fetch, &options, &cause);
     if (status == MESHSYNC_OK) {

@@ -10,6 +10,7 @@
 #include "storage/key_objects.h"
 #include "storage/key_rules.h"
 #include "storage/log_envelope.h"
+#include "storage/log_summary.h"
 #include "storage/marker.h"
 #include "storage/storage_time.h"
 
@@ -43,16 +44,24 @@ void msy_storage_log_rewind(struct msy_storage_ledger *ledger)
 
 /* ---- Listing ---- */
 
-static meshsync_status scan_listed(void *listing, const char *name, uint64_t bytes)
+struct scan_listing {
+    struct msy_buf *envelopes;
+    bool has_summary;
+};
+
+static meshsync_status scan_listed(void *user, const char *name, uint64_t bytes)
 {
+    struct scan_listing *listing = user;
     struct msy_known_envelope known = {.flags = 0};
     const bool is_archived = (bytes & MSY_BUCKET_ARCHIVED) != 0;
     bytes &= ~MSY_BUCKET_ARCHIVED;
     /* With a wrong total, even an envelope that was applied is read again, and found damaged. */
     msy_put_be64(known.bytes, bytes + (is_archived ? 1 : 0));
+    listing->has_summary |= strncmp(name, MSY_SUMMARY_ROOTS, strlen(MSY_SUMMARY_ROOTS)) == 0;
     msy_put_be64(known.head_bytes, bytes < MSY_LOG_PART_BYTES ? bytes : MSY_LOG_PART_BYTES);
-    return msy_log_name_read(name, &known.name) ? msy_buf_append(listing, &known, sizeof known)
-                                                : MESHSYNC_OK;
+    return msy_log_name_read(name, &known.name)
+               ? msy_buf_append(listing->envelopes, &known, sizeof known)
+               : MESHSYNC_OK;
 }
 
 static int scan_order(const void *a, const void *b)
@@ -106,10 +115,12 @@ static meshsync_status scan_list(struct log_scan *scan, meshsync_error *error)
     struct msy_storage *storage = scan->storage;
     struct msy_storage_ledger *ledger = &storage->state->ledger;
     struct msy_buf listed;
+    struct scan_listing listing = {.envelopes = &listed};
     scan->has_lost = false;
     msy_buf_init(&listed, storage->alloc, SCAN_OBJECTS_MAX * sizeof *scan->known);
     meshsync_status status =
-        msy_bucket_list_marked(&storage->backend, "log/", scan_listed, &listed, error);
+        msy_bucket_list_marked(&storage->backend, "log/", scan_listed, &listing, error);
+    storage->state->has_summary = listing.has_summary;
     if (status != MESHSYNC_OK) {
         msy_buf_fini(&listed);
         return status;

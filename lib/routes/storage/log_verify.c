@@ -6,6 +6,7 @@
 #include "bucket/bucket.h"
 #include "secure/crypto.h"
 #include "storage/key_supply.h"
+#include "storage/log_summary.h"
 #include "storage/session.h"
 
 #define VERIFY_KEYS "keys/"
@@ -104,6 +105,7 @@ meshsync_status msy_storage_log_verify(struct msy_storage *storage, meshsync_err
         if (status == MESHSYNC_E_STORE_CORRUPT) {
             msy_storage_set_outcome(storage, error);
         }
+        status = status == MESHSYNC_OK ? msy_summary_verify(storage, error) : status;
     }
     msy_vector_fini(&before);
     return status;

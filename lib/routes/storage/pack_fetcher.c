@@ -559,6 +559,19 @@ static void fetcher_close(struct msy_packs *packs)
     msy_storage_close(storage);
 }
 
+static meshsync_status fetcher_read_for(struct msy_packs *packs, const struct msy_pack_read *read,
+                                        const struct msy_cstore_progress *progress,
+                                        meshsync_error *error)
+{
+    meshsync_error *own = packs->error;
+    packs->progress = *progress;
+    packs->error = error;
+    const meshsync_status status = msy_packs_read(packs, read);
+    packs->progress = (struct msy_cstore_progress){.report = NULL};
+    packs->error = own;
+    return status;
+}
+
 const struct msy_pack_hooks msy_pack_hooks = {.has_storage = fetcher_has_storage,
                                               .open = fetcher_open,
                                               .close = fetcher_close,
@@ -566,6 +579,7 @@ const struct msy_pack_hooks msy_pack_hooks = {.has_storage = fetcher_has_storage
                                               .have = msy_packs_have,
                                               .release = msy_packs_release,
                                               .read = msy_packs_read,
+                                              .read_for = fetcher_read_for,
                                               .verify = msy_packs_verify,
                                               .stop = fetcher_stop,
                                               .ask = fetcher_ask,

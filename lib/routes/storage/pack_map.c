@@ -276,6 +276,7 @@ meshsync_status msy_packs_add_extent(struct msy_packs *packs, uint32_t number,
                                                                   .range = extent->range,
                                                                   .pack = number,
                                                                   .offset = pack->data_bytes,
+                                                                  .entry = (uint16_t)pack->count,
                                                                   .is_hole = is_hole};
     pack->data_bytes += is_hole ? 0 : (uint32_t)(extent->range.end - extent->range.first);
     pack->first = pack->count++ == 0 ? packs->extents_end : pack->first;

@@ -55,11 +55,12 @@ struct msy_pack_extent {
     struct msy_cstore_range range;
     uint32_t pack, next;
     uint32_t offset; /* For a hole, where the data continues. */
-    bool is_hole;
-    bool is_bad; /* It has failed in the current read. */
+    uint16_t entry;  /* Its position in the pack's catalog. */
+    bool is_hole : 1;
+    bool is_bad : 1; /* It has failed in the current read. */
     /* Set by a prune. All extents of a content in use are referenced, but of several that hold the
      * same range, only one is needed. */
-    bool is_referenced, is_needed;
+    bool is_referenced : 1, is_needed : 1;
 };
 
 /* A part of a content, with the extent that has it, or 0 for a gap. */

@@ -195,10 +195,7 @@ static meshsync_status pack_plan(struct pack_reader *reader)
         for (size_t i = 0; i < reader->parts.len / sizeof *parts && status == MESHSYNC_OK; i++) {
             piece.range = parts[i].range;
             piece.extent = parts[i].extent;
-            piece.entry =
-                piece.extent != 0
-                    ? piece.extent - packs->packs.items[packs->extents[piece.extent].pack].first
-                    : 0;
+            piece.entry = piece.extent != 0 ? packs->extents[piece.extent].entry : 0;
             status = msy_buf_append(piece.extent != 0 ? &reader->planned : &reader->open, &piece,
                                     sizeof piece);
         }

@@ -37,6 +37,7 @@ struct msy_storage_state {
     uint64_t in_bytes, out_bytes;
     uint64_t uploads;        /* Number of puts that no listing has followed. */
     bool has_read;           /* The last read has reached the end of the log. */
+    bool has_summary;        /* The last listing of the log had the root of one. */
     bool has_compacted;      /* A requested compaction or repair is done, and is not repeated. */
     bool wants_compaction;   /* A compaction is due, but its failure is no error. */
     bool is_unsaved;         /* The node is full, so only this session has the latest ledger. */

@@ -8,6 +8,7 @@
 #include "storage/backend.h"
 #include "storage/directory.h"
 #include "storage/log_read.h"
+#include "storage/log_summary.h"
 #include "storage/pack_tags.h"
 #include "storage/packs.h"
 #include "storage/session.h"
@@ -66,6 +67,12 @@ static meshsync_status visit_note_swept(struct msy_storage *storage, const void 
     return status;
 }
 
+static meshsync_status visit_erase_summary(struct msy_packs *packs)
+{
+    return packs->storage->may_delete && msy_packs_is_pushed(packs) ? msy_summary_erase(packs)
+                                                                    : MESHSYNC_OK;
+}
+
 /* A writer may upload erased data until it acknowledges, so the packs are searched at each visit,
  * and once more after the last acknowledgement. This visit began to upload when it knew
  * `known_erasures`. */
@@ -89,6 +96,7 @@ static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs
         if (delay->status != MESHSYNC_OK) {
             return status;
         }
+        status = status == MESHSYNC_OK ? visit_erase_summary(packs) : status;
         status = status == MESHSYNC_OK ? msy_storage_note_erased(storage, erasures, error) : status;
         status = status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
     }
@@ -103,7 +111,9 @@ static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs
     if (status != MESHSYNC_OK || delay->status != MESHSYNC_OK || !is_acknowledged) {
         return status;
     }
-    status = msy_storage_step(storage, visit_note_swept, &erasures, error);
+    status = visit_erase_summary(packs);
+    status = status == MESHSYNC_OK ? msy_storage_step(storage, visit_note_swept, &erasures, error)
+                                   : status;
     return status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
 }
 
@@ -174,6 +184,23 @@ static meshsync_status visit_run(struct msy_storage *storage, struct msy_packs *
                : status;
 }
 
+/* Any change to the log outdates its summary. Without one, jobs only download more. */
+static meshsync_status visit_renew_summary(struct msy_storage *storage, struct msy_packs *packs,
+                                           meshsync_error *error)
+{
+    struct msy_packs *own = NULL;
+    meshsync_status status = packs == NULL ? msy_packs_new(storage, &own, error) : MESHSYNC_OK;
+    packs = packs != NULL ? packs : own;
+    if (status == MESHSYNC_OK && msy_packs_is_pushed(packs)) {
+        status = msy_summary_hooks.renew(packs);
+    }
+    msy_packs_free(own);
+    if (status != MESHSYNC_E_CANCELLED) {
+        msy_error_clear(error);
+    }
+    return status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_OK;
+}
+
 meshsync_status msy_storage_visit(struct msy_storage *storage, meshsync_error *error)
 {
     meshsync_error result = {.status = MESHSYNC_OK};
@@ -183,6 +210,9 @@ meshsync_status msy_storage_visit(struct msy_storage *storage, meshsync_error *e
                                  ? MESHSYNC_OK
                                  : msy_packs_new(storage, &packs, &result);
     status = status == MESHSYNC_OK ? visit_run(storage, packs, &result) : status;
+    if (status == MESHSYNC_OK && storage->sent > 0 && !storage->state->is_workcopy) {
+        status = visit_renew_summary(storage, packs, &result);
+    }
     msy_packs_free(packs);
     if (status != MESHSYNC_OK && result.status != status) {
         (void)msy_fail(&result, status, "cannot sync with the storage: %s",

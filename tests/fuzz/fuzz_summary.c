@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fuzzes the root of a storage's summary, and its pieces of listings and of places. */
+#include "fuzz/kit.h"
+#include "secure/crypto.h"
+#include "workcopy/summary.h"
+
+static void check_root(meshsync_bytes input, struct msy_buf *out)
+{
+    static struct msy_wc_summary summary;
+    static struct msy_wc_version version;
+    if (msy_wc_summary_decode(input, &summary) != MESHSYNC_OK) {
+        return;
+    }
+    kit_must(msy_wc_summary_encode(&summary, out) == MESHSYNC_OK && out->len <= input.len &&
+             memcmp(out->data, input.data, out->len) == 0 &&
+             (const uint8_t *)(summary.pieces + summary.pieces_count) == input.data + input.len);
+    for (uint32_t i = 0; i < summary.count; i++) {
+        struct msy_wc_ref ref = {.name = ""};
+        bool is_behind = false;
+        uint32_t index = 0;
+        memcpy(ref.name, summary.versions[i].data, MSY_WC_ID_BYTES - 1);
+        if (msy_wc_summary_find(&summary, &ref, &index, &version, &is_behind) == MESHSYNC_OK) {
+            kit_must(index <= i && strcmp(version.ref.name, ref.name) == 0);
+        }
+    }
+}
+
+static void check_entries(meshsync_bytes input, struct msy_alloc *alloc)
+{
+    static struct msy_wc_call call = {.record.dir_fd = -1, .shown = "d"};
+    struct msy_wc_listing listing = {.count = 0};
+    struct msy_wc_entry entry = {.path = ""};
+    call.alloc = alloc;
+    if (msy_wc_summary_entries_decode(&call, input, &listing) == MESHSYNC_OK &&
+        msy_wc_listing_finish(&call, &listing) == MESHSYNC_OK &&
+        msy_wc_listing_check(&call, &listing) == MESHSYNC_OK) {
+        for (uint32_t i = 0; i < listing.count; i++) {
+            const char *previous = entry.path;
+            msy_wc_listing_at(&listing, i, &entry);
+            kit_must(strcmp(previous, entry.path) < 0 && msy_wc_path_is_allowed(entry.path));
+        }
+    }
+    msy_wc_listing_fini(&listing);
+    call.alloc = NULL;
+}
+
+/* The map has only the key whose id is zeros. */
+static void check_places(meshsync_bytes input, struct msy_alloc *alloc)
+{
+    static const struct msy_storage_key key;
+    static struct msy_storage storage = {.keys = &key, .keys_count = 1};
+    struct msy_packs *packs = msy_new(alloc, sizeof *packs);
+    kit_must(packs != NULL);
+    packs->storage = &storage;
+    packs->alloc = alloc;
+    packs->multiplier = packs->packs.end = packs->extents_end = 1;
+    (void)msy_summary_places_learn(packs, input);
+    for (uint32_t i = 1; i < packs->extents_end; i++) {
+        const struct msy_pack_extent *extent = &packs->extents[i];
+        const struct msy_pack *pack = &packs->packs.items[extent->pack];
+        const uint64_t len = extent->is_hole ? 0 : extent->range.end - extent->range.first;
+        kit_must(extent->offset + len <= pack->data_bytes && pack->data_bytes < pack->bytes &&
+                 msy_packs_next_extent(packs, &extent->root, 0) != 0);
+    }
+    msy_free(alloc, packs->packs.items, packs->packs.cap * sizeof *packs->packs.items);
+    msy_free(alloc, packs->extents, packs->extents_cap * sizeof *packs->extents);
+    msy_free(alloc, packs->buckets, packs->buckets_count * sizeof *packs->buckets);
+    msy_free(alloc, packs, sizeof *packs);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    const meshsync_bytes input = size > 0 ? msy_bytes(data, size) : msy_key_name("");
+    struct msy_alloc alloc;
+    struct msy_buf out;
+    (void)msy_crypto_init();
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&out, &alloc, 1 << 20);
+    check_root(input, &out);
+    msy_buf_fini(&out);
+    check_entries(input, &alloc);
+    check_places(input, &alloc);
+    return 0;
+}
