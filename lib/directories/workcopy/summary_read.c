@@ -148,13 +148,15 @@ meshsync_status msy_wc_summarized_read(struct msy_wc_call *call, const char *url
     reader->found = found;
     msy_buf_init(&reader->root, call->alloc, (size_t)2 * MSY_SUMMARY_OBJECT_BYTES_MAX);
     meshsync_status status = summary_read_open(reader, url);
-    status =
-        status == MESHSYNC_OK ? msy_summary_list(reader->objects, &reader->objects->roots) : status;
-    /* The log starts with the same request, so a bucket that is down is awaited only once. */
-    const bool is_down = reader->objects != NULL && found->session->url[0] != '/' &&
-                         (status == MESHSYNC_E_UNREACHABLE || status == MESHSYNC_E_TIMEOUT);
-    if (status == MESHSYNC_OK) {
-        status = reader->objects->current != 0 ? summary_read_version(reader) : MESHSYNC_E_END;
+    bool is_down = false;
+    if (reader->objects != NULL) {
+        status = msy_summary_list(reader->objects, &reader->objects->roots);
+        /* The log starts with the same request, so a bucket that is down is awaited only once. */
+        is_down = reader->objects->packs->storage->url[0] != '/' &&
+                  (status == MESHSYNC_E_UNREACHABLE || status == MESHSYNC_E_TIMEOUT);
+        if (status == MESHSYNC_OK) {
+            status = reader->objects->current != 0 ? summary_read_version(reader) : MESHSYNC_E_END;
+        }
     }
     msy_summary_close(reader->objects);
     msy_buf_fini(&reader->root);

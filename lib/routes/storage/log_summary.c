@@ -17,7 +17,8 @@ meshsync_status msy_summary_open(struct msy_packs *packs, struct msy_summary_obj
 {
     struct msy_summary_objects *made = *objects = msy_new(packs->alloc, sizeof *made);
     if (made == NULL) {
-        return msy_fail(packs->error, MESHSYNC_E_NO_MEMORY, "out of memory");
+        (void)msy_fail(packs->error, MESHSYNC_E_NO_MEMORY, "out of memory");
+        return MESHSYNC_E_NO_MEMORY;
     }
     made->packs = packs;
     made->roots.prefix = MSY_SUMMARY_ROOTS;
