@@ -197,11 +197,38 @@ def tag_after_a_fast_clock(checks, place):
     checks.equal(tree(job), files(1), "a job gets the tag after a prune")
 
 
+def erasure_after_a_fast_clock(checks, place):
+    """A tag's lineage omits an erased commit, although that is dated after the erasure."""
+    owner, guest = Owner(place), Owner(place)
+    owner.must("space", "create", "lab")
+    owner.must("collection", "lab", "people", "--type", "register")
+    owner.must("storage", "add", "lab", place.path("disk"))
+    guest.must("space", "join", owner.must("space", "invite", "lab").out.strip())
+    for machine in guest, owner:
+        machine.must("storage", "sync", "lab")
+    set_clock(guest, "+1y")
+    for key, why in ("a", "SECRET"), ("b", "public"):
+        guest.must("put", "lab", "people", key, "1", "--job", key, "--why", why, "--input", "x")
+    guest.must("del", "lab", "people", "a")
+    for machine in guest, owner:
+        machine.must("storage", "sync", "lab")
+    owner.must("tag", "lab", "v1")
+    owner.run("erase", "lab", "people", "a")
+    for machine in owner, guest, owner:
+        machine.run("storage", "sync", "lab")
+    set_clock(owner, "+2y")
+    owner.must("put", "lab", "people", "c", "1")
+    owner.must("space", "compact", "lab")
+    steps = owner.must("lineage", "lab", "people", "--at", "v1", "--json")
+    checks.that("public" in steps.out and "SECRET" not in steps.out, "the lineage", steps)
+
+
 def test(checks):
     if "--keep" in sys.argv:
         keep()
     for scenario in (*(partial(kept, path) for path in KEPT), rotated_and_restored,
-                     after_the_ticket_expired, wrong_clocks, early_warning, tag_after_a_fast_clock):
+                     after_the_ticket_expired, wrong_clocks, early_warning, tag_after_a_fast_clock,
+                     erasure_after_a_fast_clock):
         with Place("storage") as place:
             scenario(checks, place)
 

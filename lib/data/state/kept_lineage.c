@@ -197,7 +197,9 @@ static meshsync_status kept_load_row(struct msy_kept *kept, const struct msy_sto
     }
     memcpy(record.id, row->key.data + row->prefix.len, sizeof record.id);
     record.purged_at = kept->purged.len;
-    status = kept->use != MSY_KEPT_TAG ? msy_kept_purge(kept, array, &kept->purged) : status;
+    status = kept->use != MSY_KEPT_TAG
+                 ? msy_kept_purge(kept, array, leaf->entries[0].lsn, &kept->purged)
+                 : status;
     record.purged_len = kept->purged.len - record.purged_at;
     if (record.purged_len > 0) {
         array = msy_bytes(kept->purged.data + record.purged_at, record.purged_len);

@@ -65,8 +65,10 @@ bool msy_kept_run(meshsync_bytes runs, size_t at, meshsync_bytes *names, meshsyn
 meshsync_status msy_kept_encode(const struct msy_kept_parts *parts, struct msy_buf *array);
 /* Hashes the key of an encoded path, or with an empty path the collection. Never returns 0. */
 uint32_t msy_kept_hash(meshsync_bytes collection, meshsync_bytes path);
-/* Appends a copy of a record without the metadata of erased commits, if it has any. */
-meshsync_status msy_kept_purge(struct msy_kept *kept, meshsync_bytes array, struct msy_buf *out);
+/* Appends a copy of a record without the metadata of erased commits, if it has any. `lsn` is
+ * the record's, or UINT64_MAX for a draft. */
+meshsync_status msy_kept_purge(struct msy_kept *kept, meshsync_bytes array, uint64_t lsn,
+                               struct msy_buf *out);
 /* Adds one record, or returns E_PROTOCOL and adds nothing. */
 meshsync_status msy_kept_add(struct msy_kept *kept, meshsync_bytes array);
 meshsync_status msy_kept_load(struct msy_kept *kept, struct msy_store_txn *txn, uint32_t space);

@@ -242,8 +242,9 @@ static meshsync_status summary_write(struct summary *at, uint64_t probes, struct
                                          msy_buf_bytes(&at->runs), msy_buf_bytes(&at->keys)};
     msy_buf_reset(&at->run);
     status = msy_kept_encode(&parts, &at->run);
-    status =
-        status == MESHSYNC_OK ? msy_kept_purge(at->kept, msy_buf_bytes(&at->run), array) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_kept_purge(at->kept, msy_buf_bytes(&at->run), UINT64_MAX, array)
+                 : status;
     return status == MESHSYNC_OK && array->len == 0 ? msy_kept_encode(&parts, array) : status;
 }
 

@@ -14,6 +14,7 @@
 struct purge_key {
     uint32_t hash;
     uint64_t hlc;
+    uint64_t lsn; /* Once sorted, the highest of this hash so far. */
 };
 
 uint32_t msy_kept_hash(meshsync_bytes collection, meshsync_bytes path)
@@ -41,8 +42,9 @@ static meshsync_status purge_list_keys(struct msy_kept *kept,
         struct msy_pathlog_decoded op;
         msy_pathlog_read(change, &change->ops[i], &op);
         if (name.len > 0) {
-            const struct purge_key keys[] = {{msy_kept_hash(name, op.path), hlc},
-                                             {msy_kept_hash(name, msy_bytes(NULL, 0)), hlc}};
+            const struct purge_key keys[] = {
+                {msy_kept_hash(name, op.path), hlc, change->lsn},
+                {msy_kept_hash(name, msy_bytes(NULL, 0)), hlc, change->lsn}};
             status = msy_buf_append(&kept->erased, keys, sizeof keys);
         }
     }
@@ -60,22 +62,18 @@ static meshsync_status purge_list(struct msy_kept *kept)
         }
     }
     msy_erased_fini(&erased);
-    if (kept->erased.len > 0) {
-        qsort(kept->erased.data, kept->erased.len / sizeof(struct purge_key),
-              sizeof(struct purge_key), purge_order);
+    struct purge_key *keys = (void *)kept->erased.data;
+    const size_t count = kept->erased.len / sizeof *keys;
+    if (count > 0) {
+        qsort(keys, count, sizeof *keys, purge_order);
+    }
+    for (size_t i = 1; i < count; i++) {
+        if (keys[i].hash == keys[i - 1].hash && keys[i].lsn < keys[i - 1].lsn) {
+            keys[i].lsn = keys[i - 1].lsn;
+        }
     }
     kept->has_erasures = true;
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
-}
-
-static bool purge_follows(const struct msy_kept *kept, uint32_t hash, const uint8_t *commit)
-{
-    const struct purge_key *keys = (void *)kept->erased.data;
-    const uint32_t count = (uint32_t)(kept->erased.len / sizeof *keys);
-    const struct purge_key sought = {hash, msy_get_be64(commit + 12) + 1};
-    uint32_t at = 0;
-    (void)msy_array_find(keys, count, sizeof *keys, &sought, purge_order, &at);
-    return at < count && keys[at].hash == hash;
 }
 
 enum purge_extent { PURGE_NOTHING, PURGE_NOTES, PURGE_COMMIT, PURGE_EXTENTS };
@@ -83,10 +81,36 @@ enum purge_extent { PURGE_NOTHING, PURGE_NOTES, PURGE_COMMIT, PURGE_EXTENTS };
 struct purge {
     struct msy_kept *kept;
     struct msy_kept_parts old;
+    uint64_t lsn; /* That of the record, which follows all its commits. */
     struct msy_buf spans, commits, runs, meta;
     uint32_t *moved; /* By old offset and extent: the run's new offset plus 1, or 0. */
     struct msy_lineage_storage lineage;
 };
+
+/* Sets *follows if an erasure of the hash is later than the commit, by its timestamp or in the log.
+ * The timestamps alone would spare the commits of a fast clock. */
+static meshsync_status purge_follows(const struct purge *at, uint32_t hash, const uint8_t *commit,
+                                     bool *follows)
+{
+    const struct msy_kept *kept = at->kept;
+    const struct purge_key *keys = (void *)kept->erased.data;
+    const uint32_t count = (uint32_t)(kept->erased.len / sizeof *keys);
+    const struct purge_key sought = {.hash = hash, .hlc = msy_get_be64(commit + 12) + 1};
+    uint32_t next = 0;
+    (void)msy_array_find(keys, count, sizeof *keys, &sought, purge_order, &next);
+    *follows = next < count && keys[next].hash == hash;
+    if (*follows || next == 0 || keys[next - 1].hash != hash) {
+        return MESHSYNC_OK;
+    }
+    struct msy_actor actor;
+    uint64_t lsn = 0;
+    memcpy(&actor, at->old.spans.data + (size_t)msy_get_be32(commit) * MSY_KEPT_SPAN_BYTES,
+           sizeof actor);
+    const meshsync_status status =
+        msy_history_find(kept->txn, kept->space, &actor, msy_get_be64(commit + 4), NULL, &lsn);
+    *follows = (status == MESHSYNC_OK ? lsn : at->lsn) < keys[next - 1].lsn;
+    return status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
 
 static meshsync_status purge_judge(struct purge *at, size_t index, meshsync_lineage *lineage,
                                    enum purge_extent *extent)
@@ -96,23 +120,26 @@ static meshsync_status purge_judge(struct purge *at, size_t index, meshsync_line
     meshsync_bytes meta = {NULL, 0};
     bool has_keys = false;
     bool is_erased = false;
+    meshsync_status status = MESHSYNC_OK;
     (void)msy_kept_run(at->old.runs, msy_get_be32(commit + 20), &names, &meta);
-    for (size_t i = 0; i < MSY_KEPT_KEYS_BYTES && at->old.keys.len > 0; i += 4) {
+    for (size_t i = 0;
+         i < MSY_KEPT_KEYS_BYTES && at->old.keys.len > 0 && !is_erased && status == MESHSYNC_OK;
+         i += 4) {
         const uint32_t hash = msy_get_be32(at->old.keys.data + index * MSY_KEPT_KEYS_BYTES + i);
         has_keys = has_keys || hash != 0;
-        is_erased = is_erased || purge_follows(at->kept, hash, commit);
+        status = purge_follows(at, hash, commit, &is_erased);
     }
-    for (size_t i = 0; i < names.len && !has_keys && !is_erased;) {
+    for (size_t i = 0; i < names.len && !has_keys && !is_erased && status == MESHSYNC_OK;) {
         const meshsync_bytes name = msy_key_name((const char *)names.data + i);
-        is_erased = purge_follows(at->kept, msy_kept_hash(name, msy_bytes(NULL, 0)), commit);
+        status = purge_follows(at, msy_kept_hash(name, msy_bytes(NULL, 0)), commit, &is_erased);
         i += name.len + 1;
     }
     *extent = is_erased && has_keys && meta.len > 0 ? PURGE_COMMIT : PURGE_NOTHING;
-    if (!is_erased || has_keys) {
-        return MESHSYNC_OK;
+    if (status != MESHSYNC_OK || !is_erased || has_keys) {
+        return status;
     }
     /* One erased row must not cut a whole data set from its sources. */
-    const meshsync_status status = msy_lineage_read(&at->lineage, meta, lineage);
+    status = msy_lineage_read(&at->lineage, meta, lineage);
     *extent = lineage->why != NULL || lineage->notes_count > 0 ? PURGE_NOTES : PURGE_NOTHING;
     lineage->why = NULL;
     lineage->notes_count = 0;
@@ -181,9 +208,10 @@ static meshsync_status purge_record(struct purge *at, struct msy_buf *out)
     return status == MESHSYNC_OK ? msy_kept_encode(&parts, out) : status;
 }
 
-meshsync_status msy_kept_purge(struct msy_kept *kept, meshsync_bytes array, struct msy_buf *out)
+meshsync_status msy_kept_purge(struct msy_kept *kept, meshsync_bytes array, uint64_t lsn,
+                               struct msy_buf *out)
 {
-    struct purge at = {.kept = kept};
+    struct purge at = {.kept = kept, .lsn = lsn};
     meshsync_status status = kept->has_erasures ? MESHSYNC_OK : purge_list(kept);
     if (status != MESHSYNC_OK || kept->erased.len == 0 || !msy_kept_parse(array, true, &at.old)) {
         return status;
