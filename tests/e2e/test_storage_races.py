@@ -136,6 +136,23 @@ def known_races(team):
     team.end("the push obeys markers", push, prune)
 
 
+def pushes_beside_a_snapshot(team):
+    """The prune learns of the pushes only after it has uploaded its snapshot. The spared history
+    makes the log long enough to be replaced again."""
+    for _ in range(2):  # The second snapshot replaces the first.
+        team.begin()
+        prune = team.prune()
+        assert prune.run(until="PUT log/") and prune.run(1) and prune.run(until="PUT log/")
+        for member in team.bob, team.cy:
+            team.push(member).run()
+        prune.run()
+        for member in team.bob, team.cy:
+            tag = f"{member.home.name}{team.round}"
+            team.job.write("d.mesh", member.text("d.mesh"))
+            team.read(team.job, {tag: team.due[tag][1]}, "a job beside a snapshot")
+        team.end("pushes beside a snapshot", prune)
+
+
 def tag_races(team):
     for option in "--at", "--as":
         team.begin_old()
@@ -277,7 +294,8 @@ def test(checks):
     with Place("races") as place, Bucket(place) as bucket:
         team = Team(checks, bucket)
         for scene in ((tag_at_every_request, every_request) if "--all" in sys.argv
-                      else (known_races, tag_races, offline_tags, unrenewed_tags)):
+                      else (known_races, pushes_beside_a_snapshot, tag_races, offline_tags,
+                            unrenewed_tags)):
             scene(team)
         for seed in range(*map(int, sys.argv[-2:])) if "--seeds" in sys.argv else range(3):
             mixed(team, seed)

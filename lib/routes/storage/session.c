@@ -240,6 +240,8 @@ static meshsync_status session_write(struct msy_storage *storage, const void *un
         }
         status = msy_storage_log_read(storage, error);
         state->uploads = 0;
+        /* The next pass must not replace the history of a tag whose data this node lacks. */
+        status = status == MESHSYNC_OK ? msy_storage_log_find_tags(storage, error) : status;
     }
     if (status == MESHSYNC_OK && storage->write_key == NULL) {
         status = session_prepare(storage, unused, error);
