@@ -199,7 +199,9 @@ BEFORE = {
         meshnode -d a run --listen 127.0.0.1:7100
         meshnode -d b space join "$(meshnode -d a space invite home)" && meshnode -d b sync
         head -c 65536 /dev/zero | tr '\\0' x | dd of=b/data.mdb conv=notrunc""",
-    "recovery:49": "export MESHNODE_DIR=b MEMBER=$(meshnode -d a id)\nmeshnode run",
+    "recovery:49": """export MESHNODE_DIR=b MEMBER=$(meshnode -d a id)
+        meshnode run
+        until meshnode peers --json | grep -E '"state":"(syncing|live)"'; do sleep 0.1; done""",
     "recovery:65": "stop",
     "relays:15": "meshnode -d office space create lab",
     "relays:37": "on relay",

@@ -41,7 +41,7 @@ class Prefix:
                 for name, size in self._bucket.list(f"{self._prefix}{kind}/").items()}
 
     def get(self, name: str) -> bytes:
-        return self._bucket.get(self._prefix + name)
+        return bytes(self._bucket.get(self._prefix + name))
 
     def put(self, name: str, data: bytes) -> None:
         self._bucket.put(self._prefix + name, data)
