@@ -13,6 +13,7 @@ BREAKS = {
     "text:83": "A conflicting passage of a text reads as one side's words",
     "rollouts:41": "An alias for a version that has failed in a roll-out is refused.",
     "loading:56": "lists of floats are lists",
+    "training:13": "A frozen column of integers or booleans with missing values",
     "upgrading:66": "`migrate 0.3` and `migrate 0.4-rollback` fail.",
     "upgrading:67": "`migrate 0.3` and `migrate 0.4-rollback` fail.",
 }

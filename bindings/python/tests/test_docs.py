@@ -187,7 +187,7 @@ def test_training_guide(tmp_path):
     program = "\n".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL))
     done = subprocess.run([sys.executable, "-c", program], timeout=120, check=True, text=True,
                           env={**os.environ, "HOME": str(tmp_path)}, stdout=subprocess.PIPE)
-    assert done.stdout.splitlines() == ["(100, 4) [None, 1, 2]", "1 2", "2 7"]
+    assert done.stdout.splitlines() == ["(100, 4) [None, 1.0, 2.0]", "1 2", "2 7"]
 
 
 def test_readme(tmp_path):
