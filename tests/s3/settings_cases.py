@@ -4,9 +4,7 @@ computed. Every request goes to loopback, and names under .invalid go to a proxy
 
 import calendar
 import email.utils
-import glob
 import json
-import os
 import subprocess
 import time
 
@@ -156,23 +154,26 @@ def routes(case):
         client.put(name, name.encode())
         case.equal((client.get(name), case.server.get(case.key(name))), (name.encode(),) * 2, name)
 
-    certificate = case.file(""), case.file("")
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
-                    "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=s3", "-addext",
-                    "subjectAltName=IP:127.0.0.1,DNS:s3.invalid", "-out", certificate[0],
-                    "-keyout", certificate[1]], check=True, capture_output=True)
+    def certify(*clock):
+        files = case.file(""), case.file("")
+        subprocess.run([*clock, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
+                        "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=s3", "-addext",
+                        "subjectAltName=IP:127.0.0.1,DNS:s3.invalid", "-out", files[0],
+                        "-keyout", files[1]], check=True, capture_output=True)
+        return files
+
+    certificate = certify()
     tls = case.enter_context(Proxy(case.server.port, certificate))
     tunnel = case.enter_context(Proxy(tls.port))
     case.fails("IO", "AWS_CA_BUNDLE", case.client(f"?endpoint={tls.endpoint}").list)
     round_trip(case.client(f"?endpoint={tls.endpoint}", AWS_CA_BUNDLE=certificate[0],
                            https_proxy=tunnel.endpoint, no_proxy=None, NO_PROXY=None), "tls")
     case.equal(tunnel.requests, [], "loopback needs no proxy")
-    faketime = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0]
-    for offset in "-1y", "+1y":
-        clock = {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {faketime}",
-                 "FAKETIME": offset, "DONT_FAKE_MONOTONIC": "1"}
-        case.fails("IO", "this machine's clock", case.client(
-            f"?endpoint={tls.endpoint}", AWS_CA_BUNDLE=certificate[0], **clock).list)
+    for offset in "-1y", "+1y":  # The issuer has the other clock, since ASan allows no faketime.
+        untimely = certify("faketime", "-f", offset)
+        server = case.enter_context(Proxy(case.server.port, untimely))
+        case.fails("IO", "this machine's clock",
+                   case.client(f"?endpoint={server.endpoint}", AWS_CA_BUNDLE=untimely[0]).list)
     round_trip(case.client("?endpoint=https://s3.invalid", AWS_CA_BUNDLE=certificate[0],
                            https_proxy=tunnel.endpoint), "tunnel")
     round_trip(case.client("?endpoint=http://s3.invalid", http_proxy=case.proxy.endpoint), "proxy")
