@@ -112,8 +112,8 @@ typedef enum meshsync_archive_flag {
  * @retval MESHSYNC_E_EXISTS         @p file already exists.
  * @retval MESHSYNC_E_NOT_FOUND      @p base does not exist, or a file is unreadable.
  * @retval MESHSYNC_E_INVALID        @p base belongs to another space.
- * @retval MESHSYNC_E_REFUSED        @p base was created by another device that this node knows to
- *     be revoked.
+ * @retval MESHSYNC_E_REFUSED        @p base was created by a revoked device, or by one that is
+ *     neither a known member nor the holder of an open ticket.
  * @retval MESHSYNC_E_STORE_CORRUPT  @p base is damaged or is not a bundle.
  * @retval MESHSYNC_E_STORE_VERSION  @p base has the format of a later release.
  * @retval MESHSYNC_E_FORGOTTEN      The other node lacks changes that release 0.2 compacted here,
