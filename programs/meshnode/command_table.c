@@ -97,7 +97,7 @@ static const char bundle_details[] = FILE_OUT_DETAILS
 
 static const char audit_verify_details[] =
     "Give the full export first, and then the incremental ones in order. Exits with 1\n"
-    "if the history is altered or incomplete. See docs/guides/audit.md.\n";
+    "if the history is altered or incomplete. See docs/guides/access.md.\n";
 
 static const char repair_details[] =
     "A store that opens and passes verification is not changed. A damaged store is\n"
@@ -184,7 +184,7 @@ static const char folder_add_details[] =
     "Run this on each node, with the same collection. The directory and the\n"
     "collection are created if needed, and both may already hold files. A running\n"
     "node syncs its folders in the background. Repeating the command changes only\n"
-    "the options that you give. See docs/guides/folders.md.\n";
+    "the options that you give. See docs/guides/sharing.md.\n";
 
 static const char folder_sync_details[] =
     "Commits the directory's changes, and waits for the files that this node knows\n"

@@ -20,7 +20,7 @@ def branches(case, space):
     for key in "1234":
         run("put", space, "rows", key, '{"n":0}', "--json-value")
     run("tag", space, "v7")
-    follow_guide(case, space, "branches.md")
+    follow_guide(case, space, "history.md")
     run("put", space, "rows", "1", '{"n":1}', "--json-value")
     made = case.one("branch", "branch", space, "rows", "b", "--from", "v7")
     checks.equal(case.one("branch", "branch", space), made, "the branch is listed")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the console blocks of a guide, and compares the output that they show."""
+"""Runs the console blocks of a guide's section, and compares the output that they show."""
 
 import re
 import subprocess
@@ -8,8 +8,9 @@ from pathlib import Path
 from support import COMMAND_SECONDS, MESHNODE, ROOT
 
 
-def run_guide(checks, place, name):
+def run_guide(checks, place, name, heading):
     text = Path(ROOT, "docs/guides", name).read_text(encoding="utf-8")
+    text = text.split(f"\n## {heading}\n")[1].split("\n## ")[0]
     blocks = "".join(re.findall(r"```console\n(.*?)```", text, re.DOTALL))
     steps = [step.partition("\n")[::2] for step in re.split(r"(?m)^\$ ", blocks)[1:]]
     script = 'meshnode() { "$0" "$@"; }\n' + "".join(f"{line}\necho ==\n" for line, _ in steps)

@@ -32,7 +32,7 @@ def stored(node):
 
 
 def guide(checks, place):
-    run_guide(checks, place, "audit.md")
+    run_guide(checks, place, "access.md", "Audit")
 
 
 def commands(checks, node):

@@ -404,7 +404,7 @@ def read_only_clone(checks, team, proxy):
 
 
 def run_guide(checks, team):
-    text, values = Path(ROOT, "docs/guides/no-server.md").read_text(encoding="utf-8"), {}
+    text, values = Path(ROOT, "docs/guides/storage.md").read_text(encoding="utf-8"), {}
     for who, line in re.findall(r"^(\w+)\$ (.*)", text, re.MULTILINE):
         program, *words = (values.get(word, word) for word in shlex.split(line))
         if program == "rm":

@@ -538,7 +538,7 @@ def many_spaces(sql):
 
 def test(checks):
     with Place("sql") as place:
-        run_guide(checks, place, "sql.md")
+        run_guide(checks, place, "queries.md", "SQL")
         sql = Sql(checks, place)
         for step in (collections, types, literals, mistaken_types, partial_values, dialect,
                      read_differently, catalog, sums, formats, read_only, limits, tokens,

@@ -70,7 +70,7 @@ def size(folder):
 
 
 def guide(scene, checks):
-    run_guide(checks, scene.place, "storage.md")
+    run_guide(checks, scene.place, "storage.md", "Sync any space")
 
 
 def never_together(scene, checks):

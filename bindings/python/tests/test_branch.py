@@ -347,7 +347,7 @@ def test_a_killed_copy_or_merge_is_completed_by_a_rerun(tmp_path):
         assert (space.tags(), list(space.tables())) == ([], ["t"])
 
 
-@pytest.mark.parametrize("page", ("branches", "rollouts"))
+@pytest.mark.parametrize("page", ("history", "rollouts"))
 def test_the_guides(page, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     exec(re.search(r"```python\n(.*?)```", read_page(f"guides/{page}.md"), re.DOTALL)[1], {})

@@ -183,7 +183,7 @@ def test_workers_use_the_callers_merge_function(space, replicas, exchange, clien
 
 
 def test_the_guide(tmp_path, bucket):
-    page = (ROOT / "docs/guides/clusters.md").read_text()
+    page = (ROOT / "docs/guides/integrations.md").read_text().split("\n## Spark, Dask")[1]
     program = "\n".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL))
     assert "assert " in program
     subprocess.run([sys.executable, "-c", program.replace("s3://lake", bucket.url)], check=True,

@@ -166,7 +166,8 @@ def test_integrations(tmp_path):
         importlib.metadata.distribution("pymeshsync")
     except importlib.metadata.PackageNotFoundError:
         pytest.skip("pymeshsync is not installed, so its entry points are not registered")
-    blocks = re.findall(r"```python\n(.*?)```", read_page("guides/integrations.md"), re.DOTALL)
+    page = read_page("guides/integrations.md").split("\n## Spark, Dask")[0]
+    blocks = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
     assert len(blocks) == 3
     program = "import meshsync as ms\nms.open('~/mesh').space('lab')\n" + "\n".join(blocks)
     done = subprocess.run([sys.executable, "-c", program], cwd=tmp_path, timeout=120, text=True,
@@ -183,7 +184,7 @@ def test_integrations(tmp_path):
 @pytest.mark.optional
 def test_training_guide(tmp_path):
     pytest.importorskip("torch")
-    page = read_page("guides/training.md")
+    page = read_page("guides/training.md").split("\n## Lineage")[0]
     program = "\n".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL))
     done = subprocess.run([sys.executable, "-c", program], timeout=120, check=True, text=True,
                           env={**os.environ, "HOME": str(tmp_path)}, stdout=subprocess.PIPE)

@@ -34,7 +34,7 @@ for name, device in devices.items():
 
 @pytest.mark.skipif(not shutil.which("meshnode"), reason="meshnode is missing")
 def test_the_guide_runs(tmp_path):
-    page = read_page("guides/fleet.md")
+    page = read_page("guides/deploying.md").split("\n## A fleet on one hub")[1]
     command = re.search(r"```sh\n(.*)", page)[1].replace("0.0.0.0:7001", "127.0.0.1:0")
     program = "".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL))
     with subprocess.Popen([*command.split(), "--json"], cwd=tmp_path,
@@ -60,7 +60,7 @@ def test_devices_find_a_second_hub_that_joins_their_spaces_one_by_one(tmp_path):
 
 
 def recover(hub, tickets, retired):
-    page = read_page("guides/fleet.md")
+    page = read_page("guides/deploying.md").split("\n## A fleet on one hub")[1]
     retire = re.search(r"(def retire.*?)\n\n\n", page, re.DOTALL)[1]
     loops = re.search(r"## Restore the hub.*?```python\n(.*?)```", page, re.DOTALL)[1]
     exec(f"{retire}\n{loops}", {"hub": hub, "tickets": tickets, "retired": retired})

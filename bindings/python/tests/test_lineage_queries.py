@@ -46,7 +46,7 @@ def remote(space, tmp_path):
 
 def test_the_guide(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    page = read_page("guides/lineage.md")
+    page = read_page("guides/training.md").split("\n## Lineage")[1]
     exec("".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL)), {})
     assert "".join("    " + line for line in capsys.readouterr().out.splitlines(True)) in page
 

@@ -301,7 +301,7 @@ def test_paths_expand_the_home_folder(tmp_path, monkeypatch):
 
 
 def test_the_examples_of_the_guide(start, tmp_path):
-    guide = Path(__file__).parents[3] / "docs" / "guides" / "processes.md"
+    guide = Path(__file__).parents[3] / "docs" / "guides" / "embedding.md"
     script, web = re.findall(r"```python\n(.*?)```", guide.read_text(), re.DOTALL)
     start(sys.executable, "-c", OWNER, tmp_path / "lab")
     calls = 'print(app({"PATH_INFO": "/"}, lambda *_: None))'

@@ -426,7 +426,8 @@ def test_a_slow_function_is_not_starved(space, reads_range):
 
 def test_the_guide(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    exec(read_page("guides/transactions.md").split("```python")[1].split("```")[0], {})
+    section = read_page("guides/tables.md").split("\n## Read, then write")[1]
+    exec(section.split("```python")[1].split("```")[0], {})
 
 
 @pytest.mark.filterwarnings("ignore:many single writes")

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The message formats `cloudevents` and `raw`, which the broker drivers share. See
- * docs/guides/brokers.md. */
+ * docs/guides/connectors.md. */
 #ifndef DRIVERS_BROKER_H
 #define DRIVERS_BROKER_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Converts messages into operations. See docs/guides/brokers.md. Functions that return text
+/* Converts messages into operations. See docs/guides/connectors.md. Functions that return text
  * return NULL, or the reason for a dead letter. */
 #ifndef DRIVERS_DECODE_DECODER_H
 #define DRIVERS_DECODE_DECODER_H

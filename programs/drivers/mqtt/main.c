@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* meshnode-mqtt, the driver for MQTT 5. See docs/guides/brokers.md. */
+/* meshnode-mqtt, the driver for MQTT 5. See docs/guides/connectors.md. */
 #include "drivers/mqtt/mqtt.h"
 
 int main(void)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* meshnode-nats, the driver for NATS JetStream. See docs/guides/brokers.md. */
+/* meshnode-nats, the driver for NATS JetStream. See docs/guides/connectors.md. */
 #include <unistd.h>
 
 #include "drivers/nats/jetstream.h"

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The parts of a driver in Python that do not depend on its broker: the protocol of
-docs/reference/drivers.md, and the message formats of docs/guides/brokers.md, which mirror
+docs/reference/drivers.md, and the message formats of docs/guides/connectors.md, which mirror
 programs/drivers/common."""
 
 from __future__ import annotations

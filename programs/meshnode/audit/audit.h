@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Records access to the node (docs/guides/audit.md). Records are queued in memory, so recording
+/* Records access to the node (docs/guides/access.md). Records are queued in memory, so recording
  * never waits for the disk. All functions may be called from any thread. */
 #ifndef MESHNODE_AUDIT_AUDIT_H
 #define MESHNODE_AUDIT_AUDIT_H
