@@ -19,7 +19,7 @@ sites="git iproute2 rsync openssh-client openssh-server syncthing"
 # The README begins with 'make demo', and its other commands need no further package.
 demo="$build $drivers iso-codes"
 check="$demo openssl git g++ binutils clang libcmocka-dev jq strace
-    libfaketime ccache clang-format"
+    libfaketime ccache clang-format p7zip-full"
 sysroot="make pkg-config gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
 manylinux="$sysroot gcc libc6-dev dpkg-dev automake jq patchelf tcl"
 campaign="$check $servers $sysroot clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr

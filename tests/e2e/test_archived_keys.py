@@ -1,14 +1,17 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Pushes, shares and folders find a key inside compressed and nested archives, and hold no innocent
-one. The library's DEFLATE decoder agrees with zlib."""
+one. The library's decoders agree with zlib, liblzma and libbz2."""
 
+import bz2
 import ctypes
 import gzip
 import io
+import lzma
 import random
 import subprocess
 import tarfile
+import tempfile
 import zipfile
 import zlib
 from collections.abc import Callable
@@ -50,6 +53,19 @@ def zip_of(files: Files, method: int, kind: type[io.BytesIO] = io.BytesIO,
     return out.getvalue()
 
 
+def seven_of(files: Files, *options: str) -> bytes:
+    with tempfile.TemporaryDirectory() as folder:
+        for name, data in files.items():
+            Path(folder, name).write_bytes(data)
+        subprocess.run(["7z", "a", "-bso0", "-bsp0", "-mx1", *options, "a.7z", *files], cwd=folder,
+                       check=True)
+        return Path(folder, "a.7z").read_bytes()
+
+
+def xz(data: bytes) -> bytes:
+    return lzma.compress(data, preset=1)
+
+
 def in_parts(compress: Callable[[bytes], bytes], data: bytes) -> bytes:
     return b"".join(compress(data[at:at + 65_000]) for at in range(0, len(data), 65_000))
 
@@ -59,6 +75,12 @@ def archives_of(last: bytes) -> Files:
     tar, deflated = tar_of(files), zipfile.ZIP_DEFLATED
     return {"gz": gzip.compress(last), "zst": zstd.compress(last), "tgz": gzip.compress(tar),
             "tzst": zstd.compress(tar), "pax": tar_of(files, pax=True),
+            "xz": xz(last), "bz2": bz2.compress(last), "txz": xz(tar), "tbz": bz2.compress(tar, 1),
+            "streams": in_parts(xz, tar), "pbzip2": in_parts(bz2.compress, tar),
+            "7z": seven_of({**files, "a": FILLER["text"]}), "7z-stored": seven_of(files, "-mx0"),
+            "7z-apart": seven_of({**FILLER, "z": last}, "-ms=off"),
+            "tar-in-7z-in-zip": zip_of({"s": seven_of({"t": tar})}, deflated, Pipe),
+            "zip-bzip2": zip_of(files, zipfile.ZIP_BZIP2),
             "members": in_parts(gzip.compress, tar),
             "frames": b"\x50\x2a\x4d\x18\1\0\0\0x" + in_parts(zstd.compress, tar),
             "appended": gzip.compress(tar_of(FILLER)) + gzip.compress(tar),
@@ -79,9 +101,12 @@ def searches(ada: User) -> None:
     secrets = {**archives_of((ada.home / "other/identity.key").read_bytes()),
                "node": (ada.home / "node").read_bytes(),
                "backup": gzip.compress((ada.home / "saved").read_bytes()),
+               "backup-7z": seven_of({"a": b"abc", "b": (ada.home / "saved").read_bytes()}),
+               "paper-7z": seven_of({"a": b"abc", "key": recovery.encode()}),
                "paper": zip_of({"key": recovery.encode()}, zipfile.ZIP_STORED, Pipe)}
     harmless = {f"no-{name}": data for name, data in archives_of(b"MSYKEY is no key").items()}
     harmless |= {f"cut-{name}": data[:len(data) // 2] for name, data in harmless.items()}
+    harmless["program"] = seven_of({"a": b"MSYKEY\0meshsync backup\0msr1-\0" * 100})
     zeros = zstd.compress(bytes(1 << 24)) * 24
     harmless["sparse"] = zstd.compress(tar_of({"a": b""})) + zeros
     nested = b""
@@ -117,26 +142,84 @@ def inflate(library: ctypes.CDLL, packed: bytes, is_gzip: bool, step: int) -> by
 
 
 FEEDER = """
+#include <stdlib.h>
+#include "folder/bzip2.c"
 #include "folder/inflate.c"
+#include "folder/lzma.c"
+void *msy_new(struct msy_alloc *, size_t size) { return calloc(1, size); }
+void *msy_resize(struct msy_alloc *, void *old, size_t, size_t size) { return realloc(old, size); }
+void msy_free(struct msy_alloc *, void *block, size_t) { free(block); }
+void msy_wipe(void *, size_t) {}
 meshsync_bytes next_piece(meshsync_bytes *rest)
 {
     const meshsync_bytes piece = {rest->data, rest->len > 0 ? 1 + (rest->len - 1) % 1021 : 0};
     *rest = msy_bytes(rest->data + piece.len, rest->len - piece.len);
     return piece;
 }
+size_t decode(bool is_xz, meshsync_bytes rest, uint8_t *out, size_t capacity, size_t step)
+{
+    struct msy_decoder *decoder = is_xz ? msy_xz_open(NULL) : msy_bzip2_open(NULL);
+    size_t len = 0;
+    decoder->input = (void *)next_piece;
+    decoder->user = &rest;
+    while (decoder->status == MESHSYNC_OK && len + step <= capacity) {
+        len += decoder->read(decoder, out + len, step);
+    }
+    decoder->close(decoder);
+    return len;
+}
 """
 
 
-def agrees_with_zlib(checks: Checks, place: Place) -> None:
+def decode(library: ctypes.CDLL, packed: bytes, is_xz: bool, step: int) -> bytes:
+    source, out = ctypes.create_string_buffer(packed), ctypes.create_string_buffer(1 << 22)
+    size = library.decode(is_xz, Bytes(ctypes.addressof(source), len(packed)), out,
+                          ctypes.c_size_t(len(out)), ctypes.c_size_t(step))
+    return ctypes.string_at(out, size)
+
+
+def build_decoders(place: Place) -> ctypes.CDLL:
     includes = [f"-I{ROOT}/{name}" for name in ("include", "lib/foundation", "lib/directories")]
     subprocess.run(["cc", "-std=gnu2x", "-O1", "-shared", "-fPIC", *includes, "-xc", "-", "-o",
-                    place.path("inflate.so")], input=FEEDER.encode(), check=True)
-    library = ctypes.CDLL(place.path("inflate.so"))
+                    place.path("decoders.so")], input=FEEDER.encode(), check=True)
+    library = ctypes.CDLL(place.path("decoders.so"))
     library.msy_inflate_next.restype = Bytes
-    draw = random.Random(1)
-    skewed = bytes(draw.choices(range(256), [0.93 ** i for i in range(256)], k=100_000))
-    sources = (noise(2, 100_000), skewed, bytes(100_000), b"abc" * 30_000,
-               Path(ROOT, "docs/reference/cli.md").read_bytes(), noise(3, 32_000) * 3)
+    return library
+
+
+def samples() -> tuple[bytes, ...]:
+    skewed = bytes(random.Random(1).choices(range(256), [0.93 ** i for i in range(256)], k=100_000))
+    return (noise(2, 100_000), skewed, bytes(100_000), b"abc" * 30_000,
+            Path(ROOT, "docs/reference/cli.md").read_bytes(), noise(3, 32_000) * 3)
+
+
+def agrees_with_lzma_and_bz2(checks: Checks, library: ctypes.CDLL) -> None:
+    draw, sources = random.Random(2), samples()
+
+    def random_xz(data: bytes) -> bytes:
+        context = draw.randrange(5)
+        options = {"id": lzma.FILTER_LZMA2, "preset": draw.choice((0, 4)), "pb": draw.randrange(5),
+                   "lc": context, "lp": draw.randrange(5 - context),
+                   "dict_size": draw.choice((4096, 6144, 49_152, 1 << 20))}
+        check = draw.choice((lzma.CHECK_NONE, lzma.CHECK_CRC32, lzma.CHECK_SHA256))
+        return lzma.compress(data, check=check, filters=[options]) + bytes(draw.choice((0, 8)))
+
+    for case in range(80):
+        is_xz = case % 2 == 0
+        streams = [b"".join(draw.choice(sources)[:int(100_000 ** draw.random() * 3) - 3]
+                            for _ in range(draw.randrange(8))) for _ in range(draw.randint(1, 3))]
+        packed = b"".join(random_xz(data) if is_xz else bz2.compress(data, draw.choice((1, 9)))
+                          for data in streams)
+        step = draw.choice((100, 4096, 65_536))
+        checks.that(decode(library, packed, is_xz, step) == b"".join(streams), f"stream {case}")
+    data = b"".join(sources)
+    blocks = subprocess.run(["xz", "-1", "-T2", "--block-size=70001"], input=data, check=True,
+                            capture_output=True).stdout
+    checks.that(decode(library, blocks, True, 4096) == data, "blocks that state their sizes")
+
+
+def agrees_with_zlib(checks: Checks, library: ctypes.CDLL) -> None:
+    draw, sources = random.Random(1), samples()
     for case in range(200):
         is_gzip = case % 2 == 0
         window = 31 if is_gzip else -15
@@ -163,7 +246,9 @@ def agrees_with_zlib(checks: Checks, place: Place) -> None:
 
 def test(checks: Checks) -> None:
     with Place("archived-keys") as place:
-        agrees_with_zlib(checks, place)
+        library = build_decoders(place)
+        agrees_with_zlib(checks, library)
+        agrees_with_lzma_and_bz2(checks, library)
         searches(User(checks, place, "ada"))
 
 

@@ -30,10 +30,10 @@ enum { SECRETS_KEY_VERSION_AT = 6, SECRETS_KEY_FLAGS_AT = 7 };
 
 bool msy_secrets_is_key_file(meshsync_bytes start)
 {
-    /* No text has a control character where the version is. */
+    /* No text has a control character where the version is, and a program's string ends with 0. */
     return start.len > SECRETS_KEY_FLAGS_AT &&
            memcmp(start.data, SECRETS_KEY_MAGIC, SECRETS_KEY_VERSION_AT) == 0 &&
-           start.data[SECRETS_KEY_VERSION_AT] < '\t';
+           start.data[SECRETS_KEY_VERSION_AT] > 0 && start.data[SECRETS_KEY_VERSION_AT] < '\t';
 }
 
 static bool secrets_is_open_key(meshsync_bytes start)
@@ -77,11 +77,33 @@ static bool secrets_starts_key(meshsync_bytes start)
     return has;
 }
 
+static bool secrets_contains_key(meshsync_bytes piece)
+{
+    /* A program that writes backups has their magic too, but no small version number after it. */
+    static const char backup[] = MSY_BACKUP_MAGIC "\0\0\0\0";
+    static const struct {
+        const char *magic;
+        size_t len, start_len;
+    } kinds[] = {{SECRETS_KEY_MAGIC, SECRETS_KEY_VERSION_AT, SECRETS_KEY_FLAGS_AT + 1},
+                 {backup, sizeof backup - 1, MSY_BACKUP_AT_SEED + 1},
+                 {"msr1-", 5, MSY_RECOVERY_TEXT_BYTES - 1}};
+    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+        const uint8_t *at = piece.data, *end = piece.data + piece.len;
+        for (; (at = memmem(at, (size_t)(end - at), kinds[i].magic, kinds[i].len)) != NULL; at++) {
+            if ((size_t)(end - at) >= kinds[i].start_len &&
+                secrets_starts_key(msy_bytes(at, kinds[i].start_len))) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 meshsync_status msy_secrets_check_file(struct msy_alloc *alloc, int file,
                                        meshsync_status (*tick)(void *user), void *user,
                                        const char **problem)
 {
-    const struct msy_unpack unpack = {alloc, secrets_starts_key, tick, user};
+    const struct msy_unpack unpack = {alloc, secrets_starts_key, secrets_contains_key, tick, user};
     const meshsync_status status = msy_unpack_search(&unpack, file);
     *problem = status == MESHSYNC_E_EXISTS  ? "holds an unprotected secret key of a node or space"
                : status == MESHSYNC_E_LIMIT ? "expands too far to be searched for secret keys"

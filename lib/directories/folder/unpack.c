@@ -8,6 +8,7 @@
 #include <zstd.h>
 #include <zstd_errors.h>
 
+#include "folder/decoder.h"
 #include "folder/inflate.h"
 #include "fs/fs.h"
 #include "secure/crypto.h"
@@ -15,7 +16,7 @@
 /* A zip entry takes two layers, and so does a .tar.gz. Only a bomb nests more deeply. */
 enum { UNPACK_LAYERS_MAX = 32 };
 /* The bytes that all layers may produce. One zstd frame expands by less than this ratio, so only
- * compressed data that was compressed again can reach the limit. */
+ * data that was compressed twice, or bzip2 of little but one byte, can reach the limit. */
 enum { UNPACK_RATIO_MAX = 1 << 16, UNPACK_FREE_BYTES = 256 << 20 };
 enum { UNPACK_LAYER_COST_BYTES = 4096, UNPACK_TICK_BYTES = 1 << 20 };
 /* A layer's steps double, so that a glance at a file costs little. No peek is longer. */
@@ -40,7 +41,14 @@ enum {
     ZIP_DESCRIPTOR_BYTES = 12 /* Its signature, a checksum, and the low half of the size. */
 };
 
-enum unpack_format { UNPACK_NEW, UNPACK_TAR, UNPACK_ZIP, UNPACK_DEFLATED, UNPACK_DONE };
+enum unpack_format {
+    UNPACK_NEW,
+    UNPACK_TAR,
+    UNPACK_ZIP,
+    UNPACK_DEFLATED,
+    UNPACK_JOINED, /* Files without boundaries. */
+    UNPACK_DONE
+};
 
 struct unpack_layer {
     struct unpack_search *search;
@@ -58,7 +66,8 @@ struct unpack_layer {
     size_t begin, end, step;
     bool has_ended;
     struct msy_inflate *inflate;
-    size_t lent; /* The bytes of the layer below that `inflate` reads. */
+    struct msy_decoder *decoder;
+    size_t lent; /* The bytes of the layer below that `inflate` or `decoder` reads. */
     ZSTD_DStream *zstd;
 };
 
@@ -163,7 +172,7 @@ static size_t unpack_read_file(struct unpack_layer *layer, uint8_t *out)
     return len;
 }
 
-static meshsync_bytes unpack_feed_inflate(void *user)
+static meshsync_bytes unpack_feed(void *user)
 {
     struct unpack_layer *layer = user, *below = layer - 1;
     below->skip(below, layer->lent);
@@ -177,6 +186,15 @@ static size_t unpack_inflate(struct unpack_layer *layer, uint8_t *out)
     const meshsync_bytes piece = msy_inflate_next(layer->inflate, layer->step);
     memcpy(out, piece.data, piece.len);
     return piece.len;
+}
+
+static size_t unpack_decode(struct unpack_layer *layer, uint8_t *out)
+{
+    const size_t len = layer->decoder->read(layer->decoder, out, layer->step);
+    if (layer->decoder->status == MESHSYNC_E_LIMIT) {
+        unpack_fail(layer->search, MESHSYNC_E_LIMIT);
+    }
+    return len;
 }
 
 /* zstd frees a block without giving its size, which therefore precedes it. */
@@ -294,7 +312,7 @@ static void unpack_push_inflate(struct unpack_search *search, bool is_gzip)
     struct unpack_layer *layer = unpack_push_buffer(search, unpack_inflate);
     if (layer != NULL &&
         (layer->inflate = unpack_allocate(search, sizeof *layer->inflate)) != NULL) {
-        msy_inflate_init(layer->inflate, is_gzip, unpack_feed_inflate, layer);
+        msy_inflate_init(layer->inflate, is_gzip, unpack_feed, layer);
     }
 }
 
@@ -313,12 +331,29 @@ static void unpack_push_zstd(struct unpack_search *search)
     }
 }
 
+static void unpack_push_decoder(struct unpack_search *search,
+                                struct msy_decoder *(*open)(struct msy_alloc *alloc),
+                                enum unpack_format format)
+{
+    struct unpack_layer *layer = unpack_push_buffer(search, unpack_decode);
+    if (layer != NULL && (layer->decoder = open(search->unpack->alloc)) != NULL) {
+        layer->decoder->input = unpack_feed;
+        layer->decoder->user = layer;
+        layer->format = format;
+    } else {
+        unpack_fail(search, MESHSYNC_E_NO_MEMORY);
+    }
+}
+
 static void unpack_pop(struct unpack_search *search)
 {
     struct unpack_layer *layer = &search->layers[--search->count];
     if (layer->produce == NULL && search->status == MESHSYNC_OK) {
         unpack_skip_member(layer, UINT64_MAX);
         layer[-1].skip(layer - 1, layer->padding);
+    }
+    if (layer->decoder != NULL) {
+        layer->decoder->close(layer->decoder);
     }
     (void)ZSTD_freeDStream(layer->zstd);
     unpack_release(search, layer->inflate, sizeof *layer->inflate);
@@ -358,6 +393,34 @@ static bool unpack_is_zstd(meshsync_bytes start)
     const uint64_t magic = start.len >= 4 ? unpack_little_endian(start.data, 4) : 0;
     return magic == ZSTD_MAGICNUMBER ||
            (magic & ZSTD_MAGIC_SKIPPABLE_MASK) == ZSTD_MAGIC_SKIPPABLE_START;
+}
+
+static bool unpack_is_xz(meshsync_bytes start)
+{
+    return unpack_begins(start, MSY_XZ_MAGIC);
+}
+
+static bool unpack_is_bzip2(meshsync_bytes start)
+{
+    return unpack_begins(start, "BZh");
+}
+
+static bool unpack_is_7z(meshsync_bytes start)
+{
+    return unpack_begins(start, "7z\xbc\xaf\x27\x1c");
+}
+
+/* Each piece overlaps the next, so that the start of every file lies whole in one of them. */
+static void unpack_next_of_joined(struct unpack_layer *layer)
+{
+    const meshsync_bytes piece = layer->peek(layer, UNPACK_STEP_BYTES_MIN - ZIP_DESCRIPTOR_BYTES);
+    if (layer->search->unpack->has_wanted(piece)) {
+        unpack_fail(layer->search, MESHSYNC_E_EXISTS);
+    } else if (piece.len > MSY_UNPACK_START_BYTES) {
+        layer->skip(layer, piece.len - MSY_UNPACK_START_BYTES);
+    } else {
+        layer->format = UNPACK_DONE;
+    }
 }
 
 /* Any block that is no header may begin a file. That covers sparse files, files whose size is in a
@@ -441,6 +504,13 @@ static void unpack_recognize(struct unpack_layer *layer)
         unpack_push_inflate(search, true);
     } else if (unpack_is_zstd(start)) {
         unpack_push_zstd(search);
+    } else if (unpack_is_xz(start)) {
+        unpack_push_decoder(search, msy_xz_open, UNPACK_NEW);
+    } else if (unpack_is_bzip2(start)) {
+        unpack_push_decoder(search, msy_bzip2_open, UNPACK_NEW);
+    } else if (unpack_is_7z(start)) {
+        layer->format = UNPACK_JOINED; /* Files that are not compressed follow the others. */
+        unpack_push_decoder(search, msy_7z_open, UNPACK_JOINED);
     }
 }
 
@@ -453,6 +523,7 @@ static void unpack_run(struct unpack_search *search)
         case UNPACK_NEW: unpack_recognize(layer); break;
         case UNPACK_TAR: unpack_next_of_tar(layer); break;
         case UNPACK_ZIP: unpack_next_of_zip(layer); break;
+        case UNPACK_JOINED: unpack_next_of_joined(layer); break;
         case UNPACK_DEFLATED:
             layer->format = UNPACK_DONE;
             unpack_push_inflate(search, false);
@@ -471,7 +542,8 @@ meshsync_status msy_unpack_search(const struct msy_unpack *unpack, int file)
     (void)msy_fs_read_at(file, bytes, sizeof bytes, 0, &start.len);
     const bool is_wanted = unpack->is_wanted(start);
     const bool is_archive = unpack_is_tar(start) || unpack_is_zip(start) || unpack_is_gzip(start) ||
-                            unpack_is_zstd(start);
+                            unpack_is_zstd(start) || unpack_is_xz(start) ||
+                            unpack_is_bzip2(start) || unpack_is_7z(start);
     msy_wipe(bytes, start.len);
     if (is_wanted || !is_archive) {
         return is_wanted ? MESHSYNC_E_EXISTS : MESHSYNC_OK;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Visits the start of each file inside nested tar, zip, gzip and zstd files, which it recognizes by
- * their bytes. It decompresses no more than that takes: all of a compressed archive, but only the
- * start of any other compressed file. */
+/* Visits the start of each file inside nested tar, zip, 7z, gzip, zstd, xz and bzip2 files, which
+ * it recognizes by their bytes. It decompresses no more than that takes: all of a compressed
+ * archive, but only the start of any other compressed file. */
 #ifndef MSY_FOLDER_UNPACK_H
 #define MSY_FOLDER_UNPACK_H
 
@@ -14,6 +14,8 @@ struct msy_unpack {
     struct msy_alloc *alloc;
     /* Gets the first START_BYTES of a file, or all of a shorter one. True ends the search. */
     bool (*is_wanted)(meshsync_bytes start);
+    /* The same for bytes in which a file may start anywhere. */
+    bool (*has_wanted)(meshsync_bytes piece);
     meshsync_status (*tick)(void *user); /* An error ends the search. */
     void *user;
 };
