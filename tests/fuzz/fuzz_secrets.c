@@ -29,8 +29,9 @@ static meshsync_status tick(void *user)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const char *const magics[] = {"MSYKEY", MSY_BACKUP_MAGIC, "msr1-",
-                                         "PK\3\4", "\x1f\x8b",       "\xb5\x2f\xfd"};
+    static const char *const magics[] = {"MSYKEY",   MSY_BACKUP_MAGIC, "msr1-", "PK\3\4",
+                                         "\x1f\x8b", "\xb5\x2f\xfd",   "7zXZ",  "BZh",
+                                         "7z\xbc"};
     struct msy_alloc alloc;
     const char *problem = NULL;
     int ticks = 0;
