@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A hub of an earlier release holds and forwards pushed versions. They survive a compaction.
-The release also uses a bucket that this build has merged, pruned and sealed.
+The release also uses a bucket that this build has merged and pruned, until a ticket closes.
 usage: versions_with_release.py RELEASE"""
 
 import os
@@ -97,22 +97,28 @@ def through_a_bucket(checks, bucket):
     ada.must("prune", "d", "--keep", "1", "--yes", "--grace", "0s")
     pulls("a job reads a pruned bucket", 0, -1)
 
-    ada.must("share", "d", "--read-key", "old")
-    ada.must("share", "d", "--revoke-key", "old")
+    ada.must("share", "d", "--read-key", "later")
     push(ada)
-    sealed = len(versions) - 1
-    pulls("a job reads a version from before a revocation", -2)
-    answer = pull(sealed)
-    checks.that(answer.code > 0 and not job.tree("d"), "it fails for a later one", answer)
-    answer = ben.run("pull", "d", "--at", "main")
-    checks.that(answer.code > 0 and ben.tree("d") == versions[-2][1], "a member too", answer)
-    checks.that(versions[-1][0].split("version: ")[1].split()[0] in ben.must("log", "d").out,
-                "it reads the log")
-    push(ben, "--detach")
-    job.within = ben.within = ()
-    pulls("the release has pushed, and an upgraded job reads everything", sealed, -1)
+    pulls("the release keeps working while nobody is excluded", -1)
     ben.must("pull", "d", "--at", "main")
-    checks.equal(ben.tree("d"), versions[sealed][1], "so does the upgraded member")
+    ticket = ada.must("space", "invite", "d", "--list", "--json").lines()[0]
+    ada.must("space", "invite", "d", "--withdraw", ticket["id"])
+    push(ada)
+    objects, tree = dict(bucket.objects), ben.tree("d")
+    ben.write("d/new", b"new")
+    for answer in (pull(0), pull(-1), *(ben.run(*line.split()) for line in (
+            "pull d --at main --merge", "push d", "push d --detach", "prune d --keep 1 --yes",
+            "storage sync d", "storage repair d", "sync"))):
+        checks.that(answer.code > 0 and "update meshsync" in answer.out + answer.err,
+                    "once a ticket is closed, the release is told to update", answer)
+    checks.that(bucket.objects == objects and ben.tree("d") == tree | {"new": b"new"},
+                "and changes nothing")
+    job.within = ben.within = ()
+    pulls("an upgraded job reads everything", 0, -2, -1)
+    ben.must("pull", "d", "--at", "main", "--merge")
+    push(ben)
+    checks.that(ben.tree("d")["new"] == b"new", "the upgraded member continues")
+    pulls("and its push arrives", -1)
 
 
 def test(checks):

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A kept storage opens with its kept node, ticket and read key. Devices keep syncing through a
 storage after a key rotation or a restore, and with wrong clocks. With --keep, this build first
-writes the kept files of the latest format."""
+writes the kept files of the unreleased formats."""
 
 import json
 import os
@@ -20,7 +20,8 @@ from stepped_bucket import URL, Actor, Bucket
 from support import Place, main
 
 VECTORS = Path(__file__).resolve().parents[1] / "vectors"
-KEPT = [VECTORS / "storage-1.tar.xz", VECTORS / "storage-2.tar.xz"]  # 2 has sealed manifests.
+# 2 has sealed manifests. 3 continues 1, whose space has version 3, so its `id` has format 2.
+KEPT = [VECTORS / f"storage-{number}.tar.xz" for number in (1, 2, 3)]
 LARGE = random.Random(0).randbytes(210_000)  # Several chunks.
 
 
@@ -32,8 +33,18 @@ def set_clock(machine, offset):
     machine.env |= fast_clock() | {"FAKETIME": offset, "DONT_FAKE_MONOTONIC": "1"}
 
 
+def archive_owner(owner, path):
+    shared = owner.must("share", "d", "--write", "--expires", "never", "--json")
+    owner.write("ticket", shared.one()["ticket"])
+    owner.push("d", files(2))
+    with tarfile.open(path, "w:xz") as archive:
+        for name in ("key", "revoked", "ticket", "disk", "d.mesh", *(
+                f"meshnode-data/{part}" for part in ("data.mdb", "identity.key", "writer.lock"))):
+            archive.add(owner.home / name, name)
+
+
 def keep():
-    with Place("storage") as place, tarfile.open(KEPT[-1], "w:xz") as archive:
+    with Place("storage") as place:
         owner = Owner(place)
         owner.write("d/large", LARGE)
         # The URL is relative to each command's directory, so the files work anywhere.
@@ -41,12 +52,14 @@ def keep():
         owner.write("revoked", owner.key("d", "old"))
         owner.write("key", owner.key("d"))
         owner.must("share", "d", "--revoke-key", "old")
-        shared = owner.must("share", "d", "--write", "--expires", "never", "--json")
-        owner.write("ticket", shared.one()["ticket"])
-        owner.push("d", files(2))
-        for name in ("key", "revoked", "ticket", "disk", "d.mesh", *(
-                f"meshnode-data/{part}" for part in ("data.mdb", "identity.key", "writer.lock"))):
-            archive.add(owner.home / name, name)
+        archive_owner(owner, KEPT[1])
+        owner = Owner(place)
+        os.mkdir(owner.node.folder, 0o700)
+        with tarfile.open(KEPT[0]) as archive:
+            archive.extractall(owner.home)
+        owner.must("pull", "d")
+        archive_owner(owner, KEPT[2])
+        assert owner.text("disk/id").startswith("meshsync storage 2 ")
 
 
 def kept(path, checks, place):

@@ -29,6 +29,7 @@ static void audience_digest(struct msy_audience *audience, const struct msy_part
 {
     uint8_t count[4], next[sizeof audience->exclusions];
     if (party->is_excluded) {
+        audience->has_outsider = true;
         msy_put_be32(count, decisions);
         const meshsync_bytes parts[] = {
             {audience->exclusions, sizeof next}, {party->key, 32}, {count, sizeof count}};
@@ -99,6 +100,7 @@ static meshsync_status audience_add_ticket(struct msy_audience *audience,
     uint32_t at = 0;
     if (ticket->made == 0 || perms->source.records[ticket->made - 1].uses != 0 ||
         perms->input.needs_label) {
+        audience->has_outsider |= ticket->made != 0;
         return MESHSYNC_OK;
     }
     const uint32_t issuer = msy_perms_author(perms, ticket->made - 1);
@@ -132,6 +134,7 @@ meshsync_status msy_audience_list(struct msy_perms_cache *cache, struct msy_stor
     msy_buf_reset(&audience->parties);
     memset(audience->exclusions, 0, sizeof audience->exclusions);
     audience->expired_ms = 0;
+    audience->has_outsider = false;
     if (perms == NULL) {
         return MESHSYNC_OK;
     }

@@ -24,6 +24,9 @@ struct msy_audience {
     struct msy_buf parties; /* Sorted by key. */
     uint8_t exclusions[32]; /* Equal on nodes that exclude the same parties for the same reasons. */
     uint64_t expired_ms;    /* The last expiry time that has passed, or 0. */
+    /* Somebody has the discovery secret, but gets no new keys: an excluded party, or a ticket that
+     * is no party because it has limited uses or the space has a label. */
+    bool has_outsider;
 };
 
 /* `perms` comes from `cache`, and may be NULL. Tickets that expire up to `now_ms` are closed,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A sealed manifest travels in the note of an ordinary one. Release 0.5 cannot parse that note, so
- * it reads the log with the object's keys, but neither passes them on nor deletes the object. */
+/* A sealed manifest travels in the note of an ordinary one, against which a node can verify the
+ * object before it has the key. */
 #include "storage/key_seal.h"
 
 #include "secure/aead.h"
@@ -11,21 +11,6 @@ static void seal_derive(const struct msy_storage *storage, const struct msy_know
 {
     msy_derive_key(secret, key->record.seed, "meshsync key manifest 2",
                    msy_bytes(storage->space->id, sizeof storage->space->id));
-}
-
-/* Tickets expire daily, so sealing for them would lock release 0.5 out of every storage. It cannot
- * read a space of version 4 anyway. */
-static bool seal_is_needed(const struct msy_storage_state *state)
-{
-    const struct msy_audience *audience = &state->audience;
-    const bool counts_tickets = state->view.version >= 4;
-    const struct msy_party *parties = (const void *)audience->parties.data;
-    bool is_needed = false;
-    for (size_t i = 0; i < audience->parties.len / sizeof *parties; i++) {
-        is_needed =
-            is_needed || (parties[i].is_excluded && (counts_tickets || !parties[i].is_ticket));
-    }
-    return is_needed;
 }
 
 static meshsync_status seal_note(const struct msy_storage *storage,
@@ -59,7 +44,7 @@ meshsync_status msy_keys_seal(const struct msy_storage *storage,
                               const struct msy_key_manifest *manifest, struct msy_buf *out)
 {
     MSY_ASSERT(storage->write_key != NULL);
-    if (!seal_is_needed(storage->state)) {
+    if (!storage->state->audience.has_outsider) {
         return msy_key_manifest_write(manifest, out);
     }
     struct msy_buf recipients, note;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Hides the manifests of key objects from revoked devices and closed tickets, which keep the
- * discovery secret. */
+/* Hides the manifests of key objects from revoked devices, closed tickets and limited ones,
+ * which have the discovery secret. */
 #ifndef MSY_STORAGE_KEY_SEAL_H
 #define MSY_STORAGE_KEY_SEAL_H
 

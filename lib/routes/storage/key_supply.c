@@ -5,6 +5,7 @@
 #include "bucket/bucket.h"
 #include "storage/key_objects.h"
 #include "storage/key_rules.h"
+#include "storage/marker.h"
 
 /* A new node makes one request for each key object. */
 enum { SUPPLY_SPARE_OBJECTS_MAX = 16 };
@@ -148,6 +149,9 @@ static meshsync_status supply_run(struct msy_storage *storage, bool ignores_obje
         status = supply_count_trusted(&supply, &at);
     }
     status = status == MESHSYNC_OK ? supply_choose(&supply) : status;
+    if (status == MESHSYNC_OK && supply.recipients.len > 0) {
+        status = msy_storage_raise_id(storage, error);
+    }
     for (size_t at = 0; at < supply.recipients.len && status == MESHSYNC_OK; at += BATCH_BYTES) {
         const size_t left = supply.recipients.len - at;
         status = msy_keys_upload(

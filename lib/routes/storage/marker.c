@@ -10,7 +10,15 @@
 enum { MARKER_BYTES = 64, MARKER_HASH_BYTES = 16 };
 #define MARKER_WORDS "meshsync storage "
 
-static meshsync_bytes marker_id(const struct msy_storage *storage, char text[MARKER_BYTES])
+/* Release 0.5 would miss the keys of a sealed manifest, and supply others in an open one. It
+ * refuses format 2 instead, and cannot read a space of version 4 in any case. */
+static char marker_format(const struct msy_storage *storage)
+{
+    return storage->state->audience.has_outsider && storage->state->view.version < 4 ? '2' : '1';
+}
+
+static meshsync_bytes marker_id(const struct msy_storage *storage, char format,
+                                char text[MARKER_BYTES])
 {
     const meshsync_bytes parts[] = {msy_key_name("meshsync storage id 1"),
                                     msy_bytes(storage->space->id, sizeof storage->space->id)};
@@ -18,8 +26,14 @@ static meshsync_bytes marker_id(const struct msy_storage *storage, char text[MAR
     char hex[2 * sizeof hash + 1] = "";
     msy_hash(hash, sizeof hash, parts, 2);
     msy_hex_encode(hex, hash, sizeof hash);
-    (void)snprintf(text, MARKER_BYTES, MARKER_WORDS "1 %s\n", hex);
+    (void)snprintf(text, MARKER_BYTES, MARKER_WORDS "%c %s\n", format, hex);
     return msy_key_name(text);
+}
+
+static meshsync_status marker_put(struct msy_storage *storage, meshsync_error *error)
+{
+    char text[MARKER_BYTES];
+    return msy_storage_put(storage, "id", marker_id(storage, marker_format(storage), text), error);
 }
 
 /* The marker of another space differs in nearly all digits, and a damaged one in few. */
@@ -40,7 +54,8 @@ static meshsync_status marker_judge(struct msy_storage *storage, meshsync_bytes 
 {
     const size_t words = strlen(MARKER_WORDS);
     char text[MARKER_BYTES];
-    const meshsync_bytes own = marker_id(storage, text);
+    const meshsync_bytes own =
+        marker_id(storage, found.len > words && found.data[words] == '2' ? '2' : '1', text);
     bool is_own = msy_bytes_equal(found, own);
     storage->state->lacks_marker = false;
     if (is_own) {
@@ -86,13 +101,30 @@ meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absen
 
 meshsync_status msy_storage_restore_id(struct msy_storage *storage, meshsync_error *error)
 {
-    char text[MARKER_BYTES];
     const meshsync_status status =
-        storage->state->lacks_marker
-            ? msy_storage_put(storage, "id", marker_id(storage, text), error)
-            : MESHSYNC_OK;
+        storage->state->lacks_marker ? marker_put(storage, error) : MESHSYNC_OK;
     storage->state->lacks_marker = status != MESHSYNC_OK;
     return status;
+}
+
+meshsync_status msy_storage_raise_id(struct msy_storage *storage, meshsync_error *error)
+{
+    char text[MARKER_BYTES];
+    struct msy_buf found;
+    if (marker_format(storage) == '1') {
+        return MESHSYNC_OK;
+    }
+    msy_buf_init(&found, storage->alloc, MARKER_BYTES);
+    const bool is_raised =
+        msy_storage_get(storage, "id", 0, MARKER_BYTES, &found, error) == MESHSYNC_OK &&
+        msy_bytes_equal(msy_buf_bytes(&found), marker_id(storage, '2', text));
+    msy_buf_fini(&found);
+    if (is_raised) {
+        return MESHSYNC_OK;
+    }
+    /* The check reports any failure, and keeps the marker of a later release from being lowered. */
+    const meshsync_status status = msy_storage_check_id(storage, NULL, error);
+    return status == MESHSYNC_OK ? marker_put(storage, error) : status;
 }
 
 static meshsync_status marker_find_foreign(void *listing, const char *name, uint64_t bytes)
@@ -104,7 +136,6 @@ static meshsync_status marker_find_foreign(void *listing, const char *name, uint
 
 meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *error)
 {
-    char text[MARKER_BYTES];
     bool is_used = false, is_own = false;
     meshsync_status status =
         storage->backend.list(storage->backend.user, "", marker_find_foreign, &is_used, error);
@@ -117,8 +148,7 @@ meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *e
                 storage->url);
         }
     }
-    return status == MESHSYNC_OK ? msy_storage_put(storage, "id", marker_id(storage, text), error)
-                                 : status;
+    return status == MESHSYNC_OK ? marker_put(storage, error) : status;
 }
 
 static meshsync_status marker_get_mounted(const struct msy_storage *storage, bool *exists,

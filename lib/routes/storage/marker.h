@@ -11,6 +11,8 @@ meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absen
                                      meshsync_error *error);
 /* Writes that object again, if the last check found it lost or damaged. */
 meshsync_status msy_storage_restore_id(struct msy_storage *storage, meshsync_error *error);
+/* Raises the format in that object, if the next key object needs that. */
+meshsync_status msy_storage_raise_id(struct msy_storage *storage, meshsync_error *error);
 /* Writes that object, if the storage is empty. */
 meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *error);
 /* Leaves a sign if this node uses the directory through a mount that caches listings. */

@@ -56,7 +56,11 @@ static meshsync_status shelf_put(void *user, const char *name, meshsync_bytes by
     bool acts = false;
     const meshsync_status status = shelf_begin(user, &acts, error);
     assert_true(team.count < SHELF_OBJECTS_MAX && bytes.len <= MESHSYNC_COLD_OBJECT_BYTES_MAX);
-    assert_null(shelf_last(name)); /* Objects are immutable. */
+    struct shelf_object *old = shelf_last(name);
+    assert_true(old == NULL || strcmp(name, "id") == 0); /* All other objects are immutable. */
+    if (acts && old != NULL) {
+        old->is_present = false;
+    }
     if (acts) {
         struct shelf_object *object = &team.objects[team.count++];
         *object =

@@ -308,18 +308,58 @@ static void a_revoked_device_opens_no_later_manifest(void **state)
     assert_int_equal(team.count, settled);
 }
 
-static void a_closed_ticket_opens_no_later_manifest(void **state)
+static char marker_format(void)
+{
+    return (char)shelf_last("id")->data[strlen("meshsync storage ")];
+}
+
+static void issue_a_limited_ticket(void)
+{
+    const meshsync_invite wish = {.size = sizeof wish, .uses = 1};
+    JOIN(1, team.ticket);
+    API_OK(meshsync_invite_create(SPACE(1), &wish, ticket, &error));
+}
+
+/* Release 0.5 shares a storage of format 1, and is refused by one of format 2. */
+static void assert_seals_after(void (*step)(void), uint64_t space_version)
 {
     size_t naming_member = 0;
-    (void)state;
+    (void)team_teardown(NULL);
+    api_space_version = space_version;
+    (void)team_setup(NULL);
+    api_space_version = 0;
     JOIN(2, team.ticket);
-    close_a_ticket();
+    assert_int_equal(marker_format(), '1');
+    step();
     const size_t first = team.count;
+    API_OK(meshsync_space_invite(SPACE(1), 0, ticket, &error));
     PUBLISH(1, "after");
     SYNC(0);
     SYNC(2);
-    assert_true(has(2, "after") && shelf_last("keys/") >= team.objects + first);
+    JOIN(3, ticket);
+    assert_true(has(2, "after") && has(3, "after") && shelf_last("keys/") >= team.objects + first);
     assert_true(count_open_manifests(first, &naming_member) == 0 && naming_member == 0);
+    assert_int_equal(marker_format(), space_version < 4 ? '2' : '1');
+    shelf_last("id")->is_present = false;
+    PUBLISH(1, "again");
+    SYNC(0);
+    assert_int_equal(marker_format(), space_version < 4 ? '2' : '1');
+}
+
+static void a_closed_ticket_opens_no_later_manifest(void **state)
+{
+    (void)state;
+    for (uint64_t version = 2; version <= 4; version++) {
+        assert_seals_after(close_a_ticket, version);
+    }
+}
+
+/* It gets no keys, and so needs no new one when it closes. */
+static void a_limited_ticket_opens_no_later_manifest(void **state)
+{
+    (void)state;
+    assert_seals_after(issue_a_limited_ticket, 3);
+    assert_seals_after(issue_a_limited_ticket, 4);
 }
 
 #define TEAM_TEST(name) cmocka_unit_test_setup_teardown(name, team_setup, team_teardown)
@@ -331,6 +371,7 @@ int main(void)
         TEAM_TEST(revoking_a_late_guest_confirms_none_of_its_keys),
         TEAM_TEST(a_revoked_device_opens_no_later_manifest),
         TEAM_TEST(a_closed_ticket_opens_no_later_manifest),
+        TEAM_TEST(a_limited_ticket_opens_no_later_manifest),
         TEAM_TEST(members_keep_their_access_across_rotations),
         TEAM_TEST(an_excluded_erasure_does_not_stand_in_for_the_next),
         TEAM_TEST(a_reader_awaits_the_last_search_of_the_packs),
