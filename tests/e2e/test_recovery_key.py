@@ -12,6 +12,7 @@ import sys
 import tarfile
 from pathlib import Path
 
+from stepped_bucket import URL, Bucket
 from support import MESHNODE, ROOT, Place, main
 from working_copies import User, noise, read_tree
 
@@ -110,6 +111,74 @@ def hand_over(checks, place):
                 "the founder has")
 
 
+def retired_key(checks, place):
+    """Follows the runbook, after the founder's laptop was lost with the key's file."""
+    ada, ben, finder, cy = (User(checks, place, name) for name in ("ada", "ben", "finder", "cy"))
+    old, new = place.path("old"), place.path("new")
+    key = first_push(ada, "--to", old, "--tag", "v0", "-m", "the first").read_bytes()
+    trees = {"v0": {"a": noise(0, 300_000)}, "v1": {"link": ("link", "b"), "b": ("x", noise(1))},
+             "side": {"c": noise(2)}, "main": {"d": noise(3)}}
+    pin = ada.text("d.mesh")
+    ada.push(trees["v1"] | {"secret": noise(4)}, "--tag", "v1")
+    ada.push(trees["main"])
+    ada.push(trees["side"], "--detach", "--tag", "side")
+    ada.must("tag", "d", "prod", "--as", "v1")
+    ada.must("erase", "d", "files", "secret")
+    ben.must("clone", ada.share("d", "--write"))
+    said = ben.must("access", "recover", "d", ada.must("id").out.strip(), data=key).err
+    runbook = Path(ROOT, re.search(r"docs/\S+\.md", said)[0]).read_text()
+    script = re.search(r"```bash\n(.*?)```", runbook, re.S)[1]
+    os.mkdir(work := place.path("work"))
+    moved = subprocess.run(["bash", "-c", script, "move.sh", ben.home / "d.mesh", new], cwd=work,
+                           env=ben.env | {"PATH": f"{Path(MESHNODE).parent}:{ben.env['PATH']}"},
+                           capture_output=True, text=True, check=False)
+    assert moved.returncode == 0, moved.stderr
+    (new_key,) = (file.read_bytes() for file in ben.home.glob(".local/**/recovery-keys/*.txt"))
+    shutil.copy(f"{work}/new/d.mesh", ben.home)
+    ben.pulls(trees["main"])
+    ben.push(later := {"later": noise(5)})
+    ben.must("tag", "d", "prod", "--as", "v0")  # It is still an alias, of the new data set.
+    cy.must("init")
+    cy.must("storage", "recover", "d", new, data=new_key)
+    cy.must("clone", cy.must("space", "invite", "d").out.strip())
+    for name, tree in (trees | {"main": later, "prod": trees["v0"]}).items():
+        cy.pulls(tree, "--at", name)
+    checks.that("the first" in cy.must("log", "d").out, "messages are kept")
+    finder.must("init")
+    checks.equal(finder.run("storage", "recover", "d", new, data=key).code, 5,
+                 "the old key opens nothing new")
+    ben.write("d.mesh", pin)
+    ben.pulls(trees["v0"])
+
+
+def cold_tier(checks, place):
+    with Bucket(place) as bucket:
+        ada, ben = users = [User(checks, place, name) for name in ("ada", "ben")]
+        for user in users:
+            user.env = bucket.machine(f"{user.home.name}-env").env | {"HOME": str(user.home)}
+        key = first_push(ada, "--tag", "v0").read_bytes()
+        ada.must("init", "--cold-tier", f"{URL}/tier")
+        for line in ("content flush d", "content clean d --cache"):
+            ada.must(*line.split())
+        for path in ("d", "e"):
+            ada.make(later := {"b": noise(1)}, path)
+            answer = ada.run("push", path)
+            checks.that(answer.code == 5 and "--to" in answer.err,
+                        "no version is left to a bucket that the key cannot open", answer)
+        ada.must("push", "e", "--to", f"{URL}/e")
+        answer = ada.run("push", "d", "--to", f"{URL}/d")
+        checks.that(answer.code > 0 and "storage sync" in answer.err,
+                    "a push fails while a version is only in the tier", answer)
+        ada.must("storage", "sync", "d")
+        ada.must("push", "d")
+        ben.write("d.mesh", ada.text("d.mesh"))
+        shutil.rmtree(ada.home)
+        ben.must("init")
+        ben.must("storage", "recover", "d", f"{URL}/d", data=key)
+        ben.pulls(later)
+        ben.pulls({"a": noise(0, 300_000)}, "--at", "v0")
+
+
 def release_0_5(checks, place):
     ada, ben = User(checks, place, "cloud"), User(checks, place, "ben")
     with tarfile.open(Path(ROOT, "tests/vectors/sharing-0.5.tar.xz")) as archive:
@@ -185,7 +254,8 @@ def test(checks):
         with Place("recovery") as place, Minio("team") as server:
             lost_laptop(checks, place, server.url("d"), server.environment())
         return
-    for case in (lost_laptop, hand_over, release_0_5, private_file, awkward_homes, terminal):
+    for case in (lost_laptop, hand_over, retired_key, cold_tier, release_0_5, private_file,
+                 awkward_homes, terminal):
         with Place("recovery") as place:
             case(checks, place)
 

@@ -443,6 +443,9 @@ class AccessMixin(SpaceBase):
                 keep_tickets: bool = False) -> Revoked:
         """Use the recovery key to make this device an administrator of level 1.
 
+        No revocation affects a copy of the key, which can return and read all that a storage gets
+        later. To retire the key, move the data to a new space.
+
         Args:
             key: The recovery key from Node.create_administered().
             instead: A device to revoke at the same time, such as a lost founder.

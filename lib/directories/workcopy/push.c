@@ -7,11 +7,16 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include <meshsync/storage.h>
+
+#include "api/check_arguments.h"
 #include "api/tag_publish.h"
 #include "folder/names.h"
 #include "folder/secrets.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
+#include "node/cold_record.h"
+#include "node/node.h"
 #include "secure/crypto.h"
 #include "workcopy/git_view.h"
 #include "workcopy/manifest.h"
@@ -106,6 +111,37 @@ static meshsync_status push_check_space(struct msy_wc_call *call)
     return status;
 }
 
+/* A cold tier has neither the list of versions nor a key for the recovery key, so its bucket would
+ * only seem to outlast this machine. Other members' tiers hold further copies. */
+static meshsync_status push_check_tier(struct msy_wc_call *call)
+{
+    meshsync_storage_info storage = {.size = sizeof storage};
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_space *record = NULL;
+    meshsync_node *node = NULL;
+    meshsync_status status = msy_check_node(call->node, &node, call->error);
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_local_by_name(node, MSY_COLD_RECORD, &record, call->error);
+    }
+    if (status == MESHSYNC_OK && call->space != NULL) {
+        status = meshsync_space_get_info(call->space, &info, call->error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    const bool relies_on_tier =
+        call->options.to == NULL &&
+        (call->space == NULL ||
+         (memcmp(info.founder, node->id, sizeof info.founder) == 0 && msy_wc_is_keeper(call) &&
+          meshsync_storage_get(call->space, &storage, NULL) == MESHSYNC_E_NOT_FOUND));
+    return !relies_on_tier
+               ? MESHSYNC_OK
+               : msy_fail(call->error, MESHSYNC_E_REFUSED,
+                          "no recovery key could restore %s from this node's cold tier; give it a "
+                          "storage with --to s3://BUCKET/PREFIX, which may be in the same bucket",
+                          call->shown);
+}
+
 /* Leaves call->space NULL for a first push. */
 static meshsync_status push_open(struct msy_wc_call *call)
 {
@@ -142,6 +178,7 @@ static meshsync_status push_open(struct msy_wc_call *call)
     }
     status = status == MESHSYNC_OK ? msy_wc_sync(call) : status;
     status = status == MESHSYNC_OK ? push_check_space(call) : status;
+    status = status == MESHSYNC_OK ? push_check_tier(call) : status;
     status = status == MESHSYNC_OK ? msy_wc_storage_attach(call) : status;
     if (status == MESHSYNC_OK && (status = msy_wc_storage_check_latest(call)) != MESHSYNC_OK) {
         msy_wc_note(call, "nothing was pushed; --offline records a version for a later push");
@@ -167,6 +204,7 @@ static meshsync_status push_create(struct msy_wc_call *call)
 {
     char name[MSY_WC_NAME_BYTES];
     meshsync_status status = msy_wc_open_node(call, MSY_WC_WRITES | MSY_WC_CREATES);
+    status = status == MESHSYNC_OK ? push_check_tier(call) : status;
     if (status == MESHSYNC_OK) {
         const struct msy_wc_new_space wanted = {
             .path = call->place.path, .stem = name, .push = call};

@@ -141,6 +141,11 @@ static meshsync_status pack_fill(const struct msy_packs *packs, const struct pac
     }
     if (source->reader != NULL) {
         status = msy_cstore_read(source->reader, range.first, data->data + data->len, len, &got);
+        if (status == MESHSYNC_E_UNREACHABLE) {
+            return msy_fail(packs->error, status,
+                            "a file is only in the cold tier, which fails or is not attached; "
+                            "upload it with 'meshnode storage sync', and then try again");
+        }
     } else if (source->chunks != NULL) {
         memcpy(data->data + data->len,
                source->chunks->data + (range.first - source->chunks->range.first), len);

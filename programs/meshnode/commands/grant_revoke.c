@@ -166,7 +166,7 @@ static void grant_warn_of_recovery_key(struct cli_context *ctx, meshsync_space *
         cli_warn(ctx,
                  "the recovery key cannot be revoked: anyone who has kept a copy can return, and "
                  "can read all that a storage gets later; to end that, move the data to a new "
-                 "space");
+                 "space, as in docs/runbooks/recovery-key.md");
     }
 }
 
