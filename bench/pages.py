@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Regenerates the performance page, its chart, the README's comparison and the pages in
+"""Regenerates the performance page, its chart, the README's figures and the pages in
 bench/results from the stored results. Generated text lies between <!-- figures: NAME --> and
 <!-- figures end -->."""
 
@@ -38,6 +38,8 @@ GROUPS = {
     "push": ("push",),
 }
 NOT_MEASURED = "Not yet measured."
+ROUTES = {"share": "Live `share` and `clone`", "push": "`push` and `pull`",
+          "loopback": "direct on loopback", "ocean": "direct across an ocean"}
 FORMATTERS = {"files": files_table, "http": http_table, "kafka": kafka_table, "cdc": cdc_table}
 PHASES = {"load": "Load", "scan": "Ordered scan", "get": "Random get", "verify": "Verify",
           "snapshot": "Sign a snapshot", "install": "Install on a new node"}
@@ -215,41 +217,56 @@ def provenance(conditions, parts):
 
 def comparison(sites, named, files):
     """The README's table. A row has its figures by system, of which meshsync's is the first."""
-    def row(task, page, unit, found):
+    def row(task, page, route, unit, found):
         best = (max if unit.endswith("/s") else min)(found.values(), default=None)
         cells = [(f"**{number(value)}**" if value == best else number(value), name)
                  for name, value in found.items()]
-        return [f"[{task}]({page})", unit, cells[0][0] if cells else NOT_MEASURED[:-1],
+        return [f"[{task}]({page})", route, unit, cells[0][0] if cells else NOT_MEASURED[:-1],
                 ", ".join(f"{name}: {text}" for text, name in cells[1:])]
 
     def copy(task, link, workload, step, own):
         found = sites.medians(link, workload, step) if (link, workload) in sites.runs else {}
         size = f" ({sites.size(link, workload)})" if found else ""
-        return row(task + size, f"{PAGE}#between-two-sites", "Seconds",
+        return row(task + size, f"{PAGE}#between-two-sites", f"{ROUTES[own]}, {ROUTES[link]}",
+                   "Seconds",
                    {sites_table.SYSTEMS[system]: seconds for system, seconds in found.items()
                     if system == own or system not in sites_table.OWN})
 
-    def pair(task, anchor, unit, *names):
+    def pair(task, anchor, route, unit, *names):
         results = [named[name] for name in names if name in named]
         own = {"meshsync": results[0]["meshsync"]["median"]} if results else {}
-        return row(task, f"{PAGE}#{anchor}", unit,
+        return row(task, f"{PAGE}#{anchor}", route, unit,
                    own | {label(one)[1]: one["bare"]["median"] for one in results})
-    return lines_of(["Task", "Unit", "meshsync", "Other tools"], [
-        copy("Clone a folder of images on loopback", "loopback", "images", "first", "share"),
-        copy("Clone a model on loopback", "loopback", "weights", "first", "share"),
-        copy("Clone a table on loopback", "loopback", "table", "first", "share"),
-        copy("Push and pull 1% of the images on loopback", "loopback", "images", "update", "push"),
-        copy("Push and pull images across an ocean", "ocean", "images", "first", "push"),
-        copy("Push and pull 1% of a model across an ocean", "ocean", "weights", "update", "push"),
+    return lines_of(["Task", "Route", "Unit", "meshsync", "Other tools"], [
+        copy("Update 1% of the images", "loopback", "images", "update", "push"),
+        copy("Update 1% of a model", "ocean", "weights", "update", "push"),
+        copy("Copy a folder of images", "ocean", "images", "first", "push"),
+        copy("Copy a folder of images", "loopback", "images", "first", "share"),
+        copy("Copy a model", "loopback", "weights", "first", "share"),
+        copy("Copy a table", "loopback", "table", "first", "share"),
         row("Sync an edit of 0.1% of a JSONL file", f"{RESULTS}/files.md#bytes-sent-for-an-edit",
-            "MB sent", {name: files["jsonl"][system]["mb"] for name, system in (
+            f"Synced folder, {ROUTES['loopback']}", "MB sent",
+            {name: files["jsonl"][system]["mb"] for name, system in (
                 ("meshsync", "meshsync"), ("`rsync -z`", files_table.RSYNC_Z),
                 ("Syncthing", "Syncthing"))}),
-        pair("Filter a table with SQL", "sql", "CPU ms", "sql: filter", "sql: filter, DuckDB"),
-        pair("Read a shuffled PyTorch epoch", "a-pytorch-epoch", "Images/s",
+        pair("Filter a table with SQL", "sql", "`meshnode sql`, local node", "CPU ms",
+             "sql: filter", "sql: filter, DuckDB"),
+        pair("Read a shuffled PyTorch epoch", "a-pytorch-epoch", "Python, local node", "Images/s",
              "epoch: shuffled epoch"),
-        pair("Replicate a sustained load of keys", "keys-and-values", "Writes/s",
-             "writes: replicated-sustained")])
+        pair("Replicate a sustained load of keys", "keys-and-values",
+             f"C library, {ROUTES['loopback']}", "Writes/s", "writes: replicated-sustained")])
+
+
+def new_version(results):
+    """The README's headline, from the results of push_pull.py."""
+    found = {one["what"]: one for one in results}
+    if "update" not in found:
+        return [NOT_MEASURED]
+    return textwrap.wrap(
+        "When ten images of 20,000 change, pushing and pulling the new version over a direct link "
+        f"takes {number(found['update']['meshsync'])} CPU seconds. DVC takes "
+        f"{number(found['update']['baseline'])}, with a local directory as its remote "
+        f"([method]({RESULTS}/push.md)).", 100, break_on_hyphens=False)
 
 
 def figures(root):
@@ -297,6 +314,7 @@ def figures(root):
     blocks |= harness.document() | {
         "conditions": provenance(conditions, GROUPS["data"] + GROUPS["main"] + GROUPS["large"]),
         "missed": misses or ["Every measured result on this page meets its target or its floor."],
+        "new_version": new_version(stored.get("push", [])),
         "comparison": comparison(sites_table.Results(sites), named, others["files"])}
     return blocks, sites_table.chart(sites)
 

@@ -85,7 +85,6 @@ static void show(meshsync_snapshot *snapshot, const char *collection, const char
     }
 }
 
-/* [resolve] */
 /* Resolves all register conflicts in a space. Returns the number of conflicts. */
 static int resolve(meshsync_space *space)
 {
@@ -123,7 +122,6 @@ static int resolve(meshsync_space *space)
     check(meshsync_txn_commit(txn, NULL, NULL, &error), "commit", &error);
     return count;
 }
-/* [resolve end] */
 
 int main(int argc, char **argv)
 {

@@ -32,7 +32,6 @@ static meshsync_status open_shared(meshsync_node *node, const char *ticket, mesh
 }
 /* [space end] */
 
-/* [own] */
 /* Opens a private space for this device's own state. No other device is invited to it. */
 static meshsync_status open_own(meshsync_node *node, meshsync_space **space, meshsync_error *error)
 {
@@ -77,7 +76,6 @@ static meshsync_status save_cursor(meshsync_space *own, const meshsync_cursor *c
     const meshsync_value value = meshsync_value_string(text);
     return meshsync_put(own, "state", meshsync_bytes_of("cursor"), &value, NULL, error);
 }
-/* [own end] */
 
 /* [catch_up] */
 /* Prints the tasks that any device has written since the last run. */

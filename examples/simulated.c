@@ -33,14 +33,12 @@ int main(void)
                  meshsync_sim_get(sim, 1, "notes", &(meshsync_path){&key, 1}, &entry);
     /* [simulated end] */
 
-    /* [own] */
     meshsync_node *node = NULL;
     meshsync_space *space = NULL;
     failed = failed || meshsync_sim_node(sim, 3, &node, &error) ||
              meshsync_space_find(node, "sim", &space, &error) ||
              meshsync_put(space, "notes", meshsync_bytes_of("three"), &two, NULL, &error) ||
              meshsync_sim_run_for(sim, 500); /* Replicates the write to the other nodes. */
-    /* [own end] */
     if (failed) {
         fprintf(stderr, "simulated: %s\n", error.message);
     } else {

@@ -52,7 +52,6 @@ static void put(meshsync_table *table, meshsync_txn *txn, int64_t number, const 
 
 static void list(meshsync_table *table, meshsync_snapshot *snapshot)
 {
-    /* [list] */
     meshsync_scan *scan = NULL;
     meshsync_table_row row = {.size = sizeof row};
     meshsync_status status = meshsync_scan_open(snapshot, "images", NULL, &scan, &error);
@@ -72,7 +71,6 @@ static void list(meshsync_table *table, meshsync_snapshot *snapshot)
     }
     meshsync_scan_close(scan);
     check(status == MESHSYNC_E_END ? MESHSYNC_OK : status);
-    /* [list end] */
 }
 
 int main(int argc, char **argv)

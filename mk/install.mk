@@ -34,7 +34,7 @@ pc: $(addprefix $(GENERATED)/,$(PC_FILES) meshsync-ml.pc) \
 # Installed with the repository's layout, so that the README's links work.
 DOCUMENTS := README.md CHANGELOG.md CONTRIBUTING.md LICENSE $(wildcard bench/results/*.md) \
     $(wildcard docs/*.md docs/*/*.md docs/*/*/*.md docs/*/*.svg docs/*/*.png) lib/README.md \
-    $(wildcard examples/*.md examples/*.c examples/*.cpp examples/*.py)
+    $(wildcard examples/*.md examples/*.c examples/*.cpp examples/*.mjs examples/*.py)
 # Each folder precedes its parent, so that uninstall can remove them in this order.
 DOCUMENT_DIRS = $(addprefix $(docdir)/,$(sort $(dir $(wildcard docs/*/*/*.md))) \
     $(sort $(dir $(wildcard docs/*/*.md))) docs examples bench/results bench lib)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the example of docs/guides/postgresql.md as printed, apart from ports and the installation.
-At the guide's marker it kills each process once more under load. It then compares the nodes with
+"""Runs the commands of pipeline.md, apart from ports and the installation.
+At the script's marker it kills each process once more under load. It then compares the nodes with
 PostgreSQL's own tables, and the topic and the webhook with the edge nodes' histories."""
 
 import concurrent.futures
@@ -91,7 +91,7 @@ def check_payments(checks, edges, receivers):
 
 
 def run(checks, kafka, meanwhile):
-    guide = Path(ROOT, "docs/guides/postgresql.md").read_text().split("## From PostgreSQL to")[1]
+    guide = Path(ROOT, "tests/connect/pipeline.md").read_text()
     with Place("pipeline") as place:
         postgres = Postgres(place).start()
         ports = {**{port: free_port() for port in set(PORT.findall(guide))},

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The Kafka driver works with a real broker, also across kills and in the pipeline guide. All of
+"""The Kafka driver works with a real broker, also across kills and in pipeline.md. All of
 this is one test, because the broker is slow to start."""
 
 import kafka_cases
@@ -11,7 +11,7 @@ from harness import Place, concurrently, main
 
 
 def kills_and_pipeline(checks, place, kafka):
-    """The suite's kill of the broker also hits the guide's pipeline."""
+    """The suite's kill of the broker also hits the pipeline."""
     pipeline.run(checks, kafka, lambda: kill_suite.run(checks, KafkaTopics(place, kafka)))
 
 

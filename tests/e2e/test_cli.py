@@ -14,7 +14,7 @@ from cli_access import access
 from cli_rules import rules
 from cli_branches import branches_and_rollouts
 from cli_rounds import rounds
-from support import MESHNODE, ROOT, Place, Shapes, command, main, until
+from support import MESHNODE, Place, Shapes, command, main, until
 from cli_history import comparing, guards, looking_back, tags, undoing
 
 
@@ -324,13 +324,6 @@ def lists_and_texts(case, space):
     case.checks.equal(case.node.run(*text).out, "\u20ac b\r\nc\r\n", "the side that is read")
     case.one("write", *edit[:-1], found["version"], data=found["text"])
     case.checks.equal(case.one("text", *text).get("conflicts"), None, "an accepted conflict")
-    with open(os.path.join(ROOT, "docs", "guides", "text.md")) as page:
-        script = page.read().split("```sh\n")[1].split("```")[0]
-    prelude = 'd=$1 s=$2; meshnode() { "$0" -d "$d" "$1" "$s" "${@:3}"; }\n'
-    lines = subprocess.check_output(["bash", "-ec", prelude + script, MESHNODE, case.node.folder,
-                                     space], cwd=case.place.folder, text=True).splitlines()
-    case.checks.equal((lines[0], lines[-1]), ("img-7", "Answer in a warm tone."), "the guide")
-    case.node.run("tag", space, "draft", "--delete")
 
 
 def maps(case, space):

@@ -110,7 +110,8 @@ def with_a_peer(scene, checks):
     checks.that(arrives(b, "first") and logs(b, "timed sync: received"), "a new device syncs")
     b.kill()
     do(a, "put", "s", "c", "second", "v")
-    config = scene.place.write("b.conf", re.search(r"```ini\n(.*?)```", GUIDE, re.S)[1])
+    config = scene.place.write("b.conf",
+                               "[node]\nmetered = notes\nsyncs_per_day = 24\nsync_budget = 2MB\n")
     assert b.start(peers=[a.address()], extra=["--config", config])
     checks.that(until(lambda: outlook(b)["caught_up_ms"] == "never", SECONDS, 0.5), "changes wait")
     checks.that("timed  0 syncs started, 0 saved up" in b.run("status").out, "a kill gains nothing")

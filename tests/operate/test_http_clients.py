@@ -28,7 +28,7 @@ def run(place, *argv):
 
 def guide(checks, place):
     text = Path(ROOT, "docs/guides/http.md").read_text(encoding="utf-8")
-    place.write("shop.mjs", re.search(r"```js\n(.*?)```", text, re.DOTALL)[1])
+    place.write("shop.mjs", Path(ROOT, "examples/shop.mjs").read_text(encoding="utf-8"))
     with socket.socket() as reserved:  # Bound but not listening, so only the node can take it.
         reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         reserved.bind(("127.0.0.1", 0))

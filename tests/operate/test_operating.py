@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The trial in docs/guides/monitoring.md works as printed, with the Debian package, Prometheus and
+"""The commands of partition.md work, with the Debian package, Prometheus and
 Chromium. Ports are replaced with free ones. The package is unpacked instead of installed, so that
 no service starts; tests/packaging installs it.
 
@@ -32,8 +32,7 @@ def reserve_port(stack):
 
 def test(checks):
     api = web_tools.playwright()
-    guide = (web_tools.ROOT / "docs/guides/monitoring.md").read_text()
-    guide = guide.split("## Diagnose a partition")[1]
+    guide = (web_tools.ROOT / "tests/operate/partition.md").read_text()
     with Place("operating") as place, contextlib.ExitStack() as stack:
         ports = {port: reserve_port(stack) for port in set(PORT.findall(guide))}
         guide = PORT.sub(lambda found: ports[found[0]], guide)

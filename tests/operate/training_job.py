@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the commands of docs/guides/training.md as printed, apart from the ports. The oracle is
+"""Runs the commands of training_job.md, apart from the ports. The oracle is
 the same job without an interruption. Run it with a Python that has torch and tensorboard."""
 
 import contextlib
@@ -90,7 +90,7 @@ def check_last_checkpoint(checks: Checks, shell: Shell, top: Path, steps: int) -
 def run_guide(checks: Checks, place: Place, shell: Shell) -> None:
     top = Path(place.folder)
     chance = random.Random(os.environ.get("MESHSYNC_SEED", "1"))
-    guide = with_free_ports(Path(ROOT, "docs/guides/training.md").read_text())
+    guide = with_free_ports(Path(ROOT, "tests/operate/training_job.md").read_text())
     saved = result = ""
     for mark, block in STEP.findall(guide):
         if mark == "tag":

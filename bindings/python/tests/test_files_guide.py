@@ -53,6 +53,8 @@ assert column.equals(frame[["c"]]) and cluster.contents.status().received_bytes 
 }
 if "folder" in dict(BLOCKS):
     EXAMPLES["folder"] = ("", "assert cluster.files('results').read('report.txt') == b'done'")
+else:  # Only the last release's page has these examples too.
+    del EXAMPLES["parquet"], EXAMPLES["rules"]
 
 
 @functools.cache

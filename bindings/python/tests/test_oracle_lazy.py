@@ -198,7 +198,7 @@ def test_exit_with_unfinished_queries(tmp_path):
 
 def test_the_guide(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
-    page = read_page("guides/queries.md").split("## Semantic search")[0]
+    page = read_page("guides/queries.md")
     program = "".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL))
     assert run(program).splitlines() == re.findall(r"print\(.*\)  # (.*)", program)
 

@@ -31,15 +31,13 @@ def prepare(data):
     Path("van/outlook").write_bytes(data)
 
 
-def test_the_guide(capsys):
+def test_a_busy_week():
     prepare(FILE["busy_week"]())
-    guide = (ROOT / "docs/guides/monitoring.md").read_text()
-    names = {"ms": ms}
-    exec(re.search(r"```python\n(.*?)```", guide, re.S)[1], names)
-    outlook = names["outlook"]
+    with ms.open("van", metered="notes", syncs_per_day=24, sync_bytes="2MiB") as node:
+        outlook = node.outlook()
     assert outlook.full_in == pytest.approx(outlook.free_bytes / 2e6 * 60, abs=0.01)
     assert (outlook.sampled, outlook.backlog, outlook.syncs_available) == (7 * 86400, None, 0)
-    assert "changes_in 9100.0" in capsys.readouterr().out
+    assert outlook.trends["changes_in"].unusual.value == 9100
 
 
 def test_a_reader_uses_the_saved_samples():

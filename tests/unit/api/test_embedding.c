@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests the programs in docs/guides/embedding.md: a node on its own thread, on the caller's event
+ * Tests the modes in docs/guides/embedding.md: a node on its own thread, on the caller's event
  * loop, driven manually, and behind an event queue.
  */
 #include "unit/api/api_kit.h"
@@ -10,7 +10,6 @@
 
 #include <uv.h>
 
-/* [own_thread] */
 static meshsync_status own_thread(const char *folder, const char *peer, meshsync_node **node,
                                   meshsync_error *error)
 {
@@ -29,9 +28,7 @@ static meshsync_status own_thread(const char *folder, const char *peer, meshsync
     }
     return status;
 }
-/* [own_thread end] */
 
-/* [callers_loop] */
 struct app {
     uv_loop_t *loop;
     meshsync_node *node;
@@ -56,7 +53,6 @@ static meshsync_status app_start(struct app *app, meshsync_error *error)
     }
     return status;
 }
-/* [callers_loop end] */
 
 /* [foreign_loop] */
 static void poll_once(meshsync_node *node)
