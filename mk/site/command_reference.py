@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Completes the command reference. A heading that names commands gets their synopses and options
-from meshnode's own tables, and their samples of JSON output."""
+"""Completes the command reference. A heading that names commands gets their synopses, help and
+options from meshnode's own tables, and their samples of JSON output. The comment
+<!-- commands: A, B --> stands for the headings of commands whose help needs no addition."""
 
 import json
 import os
@@ -39,6 +40,16 @@ def synopsis(command: Command) -> str:
     return "    " + " ".join(f"meshnode {command['name']} {command['arguments']} {options}".split())
 
 
+def help_blocks(commands: list[Command]) -> Iterator[str]:
+    """Yields the help of the commands as blocks. Help with indented lines keeps its layout."""
+    for command in commands:
+        subject = f"`{command['name']}`: " if len(commands) > 1 else ""
+        yield f"{subject}{prose(command['summary'])}."
+    for details in dict.fromkeys(filter(None, (command["details"] for command in commands))):
+        has_layout = "\n " in f"\n{details}"
+        yield f"```text\n{details.rstrip()}\n```" if has_layout else prose(" ".join(details.split()))
+
+
 def option_rows(commands: list[Command], described: set[str]) -> Iterator[list[str]]:
     users: dict[tuple[str, str], list[str]] = {}
     for command in commands:
@@ -62,12 +73,12 @@ def shown(sample: dict[str, str]) -> str:
 def section(text: str, commands: list[Command]) -> str:
     heading, *blocks = text.strip().split("\n\n")
     # A section opens with its own synopsis if a command has several forms.
-    if not blocks[0].startswith("    "):
+    if not blocks or not blocks[0].startswith("    "):
         blocks.insert(0, "\n".join(map(synopsis, commands)))
+    opening = [blocks.pop(0), *help_blocks(commands)]
 
     def place(start: str) -> int:
-        return next((at for at, block in enumerate(blocks) if at > 1 and re.match(start, block)),
-                    len(blocks))
+        return next((at for at, block in enumerate(blocks) if re.match(start, block)), len(blocks))
 
     names = {command["name"] for command in commands}
     at = place(r"\| (JSON key|Value of)|[^|]*\bJSON (output|key)")
@@ -82,13 +93,15 @@ def section(text: str, commands: list[Command]) -> str:
             blocks[at] += "\n" + added
         else:
             blocks.insert(place("JSON output|#"), "\n".join([head, rule, added]))
-    return "\n\n".join([heading, *blocks]) + "\n\n"
+    return "\n\n".join([heading, *opening, *blocks]) + "\n\n"
 
 
 def expand(text: str) -> str:
     """Needs the path of the program in $MESHNODE."""
     lines = subprocess.check_output([os.environ["MESHNODE"], "help", "--json"]).splitlines()
     missing = {command["name"]: command for command in map(json.loads, lines)}
+    text = re.sub(r"<!-- commands: (.*) -->",
+                  lambda mark: "\n\n".join(f"### {name}" for name in mark[1].split(", ")), text)
     parts = re.split(r"^(?=#{2,3} )", text, flags=re.MULTILINE)
     for at, part in enumerate(parts):
         names = part.partition("\n")[0].removeprefix("### ").split(", ")

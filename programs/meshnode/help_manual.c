@@ -154,9 +154,9 @@ int help_json(struct cli_context *ctx)
 {
     const struct cli_command *command = NULL;
     for (size_t i = 0; (command = cli_command_at(i)) != NULL; i++) {
-        json_t *line =
-            json_pack("{s:s,s:s,s:s,s:o}", "name", command->name, "arguments", command->arguments,
-                      "summary", command->summary, "options", manual_json_options(command));
+        json_t *line = json_pack("{s:s,s:s,s:s,s:s?,s:o}", "name", command->name, "arguments",
+                                 command->arguments, "summary", command->summary, "details",
+                                 command->details, "options", manual_json_options(command));
         if (line == NULL || !json_line(ctx, line)) {
             return no_memory(ctx);
         }

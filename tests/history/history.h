@@ -2,7 +2,7 @@
 /*
  * A history of client requests and responses, as the checker reads it. Sessions, replicas, keys and
  * values are all numbers, and each value is written at most once. The text form has one line per
- * transaction; see docs/internals/testing.md.
+ * transaction; see tests/history/README.md.
  */
 #ifndef TESTS_HISTORY_HISTORY_H
 #define TESTS_HISTORY_HISTORY_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests that the history checker accepts the histories of a correct model, and reports each
- * inserted anomaly by name. Given the path of a history file (see docs/internals/testing.md), it
+ * inserted anomaly by name. Given the path of a history file (see tests/history/README.md), it
  * checks that file instead.
  */
 #include <inttypes.h>

@@ -21,7 +21,7 @@ const char profile_details[] =
     SOURCE_DETAILS "With COLLECTION, the first argument is the name of a space.\n"
                    "A profile is not anonymous: it contains extremes and some of the values.\n";
 const char drift_details[] = SOURCE_DETAILS
-    "The exit code is 1 if a column has drifted, or if no column could be judged.\n"
+    "The exit code is 1 if a column has drifted or could not be judged.\n"
     "Nulls, outliers or placeholders in a few percent of the rows are drift, unless\n"
     "you give a --threshold above their share.\n"
     "\"too few rows\" means that only a distance above the margin can be detected: use\n"
