@@ -2,8 +2,17 @@
 /* Parses and validates the durations and deadlines given in options. */
 #include "durations.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 #include <time.h>
+
+static uint64_t durations_now_ms(void)
+{
+    struct timespec now = {.tv_sec = 0};
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
 
 int read_span(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms)
 {
@@ -58,9 +67,7 @@ static bool starts_with_missing_date(const char *text)
 int read_deadline(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    struct timespec now = {.tv_sec = 0};
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    const uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    const uint64_t now_ms = durations_now_ms();
     if (strcmp(text, "never") == 0) {
         *ms = 0;
         return CLI_EXIT_DONE;
@@ -108,4 +115,31 @@ int read_past(struct cli_context *ctx, enum cli_option option, uint64_t now_ms, 
     }
     *ms = ago_ms < now_ms ? now_ms - ago_ms : 0;
     return CLI_EXIT_DONE;
+}
+
+int read_past_text(struct cli_context *ctx, enum cli_option option, char time[32],
+                   const char **text)
+{
+    uint64_t ms = 0;
+    if (*text == NULL || meshsync_time_parse(*text, &ms, NULL) == MESHSYNC_OK) {
+        return CLI_EXIT_DONE;
+    }
+    const int code = read_past(ctx, option, durations_now_ms(), &ms);
+    (void)snprintf(time, 32, "time:%" PRIu64, ms);
+    *text = time;
+    return code;
+}
+
+int read_history(struct cli_context *ctx, enum cli_option option, uint64_t *ms)
+{
+    const char *text = cli_text(&ctx->args, option);
+    *ms = 0;
+    if (text == NULL || strcmp(text, "off") == 0) {
+        return CLI_EXIT_DONE;
+    }
+    if (strcmp(text, "all") == 0 || strcmp(text, "live") == 0) {
+        *ms = text[0] == 'a' ? MESHSYNC_HISTORY_ALL : MESHSYNC_HISTORY_LIVE;
+        return CLI_EXIT_DONE;
+    }
+    return read_span(ctx, "--history", text, ms);
 }

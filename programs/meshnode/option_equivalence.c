@@ -164,15 +164,16 @@ bool cli_same_value(enum cli_option option, const char *a, const char *b)
                     CLI_OPT_CONTENT_MAX, CLI_OPT_AUDIT_MAX, CLI_OPT_DECRYPTED_MAX,
                     CLI_OPT_MEMTABLE_MAX, CLI_OPT_STORE_BYTES_MAX, CLI_OPT_STORE_MAP_BYTES,
                     CLI_OPT_MEMORY_BYTES_MAX, CLI_OPT_QUOTA, CLI_OPT_GUARD_BYTES, CLI_OPT_MEMORY);
-    cli_options spans =
-        CLI_OPTIONS(CLI_OPT_TTL, CLI_OPT_KEEP_SPAN, CLI_OPT_HISTORY, CLI_OPT_RETENTION);
+    cli_options spans = CLI_OPTIONS(CLI_OPT_TTL, CLI_OPT_KEEP_SPAN, CLI_OPT_HISTORY,
+                                    CLI_OPT_RETENTION, CLI_OPT_SINCE_TIME, CLI_OPT_UNTIL);
     cli_options times = CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_TO, CLI_OPT_SINCE_TIME,
                                     CLI_OPT_SINCE_VERSION, CLI_OPT_UNTIL, CLI_OPT_EXPIRES);
     return strcmp(a, b) == 0 || (cli_options_have(numbers, option) && same_number(a, b)) ||
            (cli_options_have(sizes, option) && same_bytes(a, b)) ||
            (cli_options_have(spans, option) && same_duration(a, b, 0)) ||
            (strstr(cli_option_name(option), "-ms") != NULL && same_duration(a, b, 1)) ||
-           (cli_options_have(CLI_OPTIONS(CLI_OPT_TIMEOUT, CLI_OPT_EXPIRES), option) &&
+           (cli_options_have(CLI_OPTIONS(CLI_OPT_TIMEOUT, CLI_OPT_EXPIRES, CLI_OPT_GRACE),
+                             option) &&
             same_duration(a, b, 1000)) ||
            (cli_options_have(times, option) && same_time(a, b)) ||
            (cli_options_have(CLI_OPTIONS(CLI_OPT_BY, CLI_OPT_WITHDRAW), option) && same_id(a, b)) ||

@@ -357,8 +357,9 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_FAILED] = {"failed", NULL, "report that the trial failed on this device", 0},
     [CLI_OPT_UPSTREAM] = {"upstream", NULL, "show what the collection was made from", 0},
     [CLI_OPT_DOWNSTREAM] = {"downstream", NULL, "show what was made from the collection", 0},
-    [CLI_OPT_SINCE_VERSION] = {"since", "VERSION",
-                               "only what was made from this version or a later one", 0},
+    [CLI_OPT_SINCE_VERSION] =
+        {"since", "VERSION", "only what was made from this version, or one this long ago, or later",
+         0},
     [CLI_OPT_INSERT] = {"insert", "INDEX", "insert the values before this index, or at the 'end'",
                         0},
     [CLI_OPT_REMOVE] = {"remove", "INDEX", "remove the item at this index", 0},

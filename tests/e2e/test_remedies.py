@@ -69,7 +69,7 @@ def flags_and_commands(checks, node):
     node.run("import", "s", "g", "-", "--format", "json", data='{"a":1,"b":2,"c":3}')
     deletes = "".join(f'{{"op":"del","collection":"g","key":"{key}"}}\n' for key in "abc")
     fails(checks, node.run("txn", "s", data=deletes), 5, "--mass")
-    for flag, value in (("--history", "10ms"), ("--rate", "1kB")):
+    for flag, value in (("--history", "10"), ("--rate", "1kB")):
         answer = node.run("run", flag, value)
         fails(checks, answer, 2, flag)
         checks.that("option " not in answer.err, "no C option name", answer)

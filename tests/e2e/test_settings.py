@@ -4,6 +4,7 @@
 import json
 import os
 import re
+from datetime import UTC, datetime
 from pathlib import Path
 
 from support import ROOT, Place, command, converged, main, until
@@ -12,6 +13,29 @@ OPTIONS = {"--store-bytes-max": "100GiB", "--store-map-bytes": "101GiB", "--read
            "--memory-bytes-max": "1GiB", "--snapshot-ms-max": "1h", "--busy-wait-ms": "9s",
            "--keepalive-ms": "5s", "--retry-ms-max": "500", "--clock-ahead-ms-max": "2min",
            "--compression": "3"}
+# The names that stand for different things in different commands, with their kinds of values.
+HOMONYMS = {
+    "as": {"NAME", "OTHER"}, "at": {"TAG", "VERSION"}, "base": {"KEY", "VERSION"},
+    "budget": {"BYTES", "NAME"}, "columns": {"NAME:TYPE,...", "NAME,..."},
+    "from": {"K", "CURSOR", "VERSION"}, "keep": {"", "N", "SPAN"},
+    "key": {"FIELD", "NAME:TYPE,..."}, "list": {"", "NAME", "KIND"},
+    "publish": {"", "SPACE/COLLECTION/KEY"}, "relay": {"", "TICKET"},
+    "since": {"VERSION", "T", "BUNDLE"}, "space": {"SPACE", "ID"}, "storage": {"", "URL"},
+    "to": {"URL", "VERSION"}, "until": {"K", "T"}, "version": {"N", "TOKEN"},
+}
+# For an option that several commands parse: its forms, a wrong value, and the commands.
+PAST = ("2h", "1h30min", "PT90M", "1ms", "100y", "{now}")
+FORMS = {
+    "since": (PAST, "5m", ("undo s --dry-run", "audit log", "lineage s a")),
+    "until": (PAST, "5m", ("undo s --dry-run --since 100y", "audit log")),
+    "history": (("30d", "P1D", "500ms", "100y", "live", "all", "off"), "30",
+                ("collection s empty", "run")),
+    "expires": (("90", "1h30min", "P1D", "9999-01-01", "never"), "2001-01-01",
+                ("space invite s", "token create t- --role read", "share {pushed}")),
+    "ttl": (("90s", "1.5d", "P1D", "off"), "90",
+            ("collection s empty", "put s empty k v", "mset s m k f v", "txn s",
+             "import s empty -")),
+}
 FOLDER = "[folder f]\nspace = s\npath = here\n"
 
 
@@ -84,8 +108,43 @@ def same_values(checks, place):
     undo = ("undo", "s", "--dry-run", "--by", node.json("id").one()["id"], "--collection", "a")
     checks.equal([node.json(*undo, option, "1d").one().get("changes", -1) > 0
                   for option in ("--since", "--until")], [True, False], "so long ago")
-    for word in ("off", "all", "live"):
-        checks.that(node.start(extra=("--history", word)) and node.stop() == 0, f"--history {word}")
+    same_forms(checks, place, node)
+
+
+def same_forms(checks, place, node):
+    """Walks the option table. A new meaning of a name, or a new user of an option that is in FORMS,
+    must be listed above."""
+    def refuses(line, option, value):
+        if line == "run":  # Starting a node for each value would take too long.
+            config = place.write("forms.conf", f"[node]\n{option} = {value}")
+            return command(None, "config", "check", config).code != 0
+        return node.run(*line.format(pushed=place.path("pushed")).split(), f"--{option}", value,
+                        data="").code != 0
+
+    users = {}
+    for line in command(None, "help", "--json").lines():
+        for option in line["options"]:
+            kinds = users.setdefault(option["name"], {})
+            kinds.setdefault(option["argument"] or "", []).append(line["name"])
+    checks.equal({name: set(kinds) for name, kinds in users.items() if len(kinds) > 1}, HOMONYMS,
+                 "each other name takes one kind of value")
+    node.run("collection", "s", "m", "--type", "map")
+    node.run("push", place.write("pushed", "x"), "--to", place.path("storage"))
+    now = datetime.now(UTC).isoformat()
+    for option, (forms, wrong, lines) in FORMS.items():
+        names = [name for kind, names in users[option].items() if kind not in ("BUNDLE", "K")
+                 for name in names]
+        checks.equal([name for name in names if not any(line.startswith(name) for line in lines)],
+                     [], f"all commands with --{option} are tried")
+        for line in lines:
+            checks.equal([value for value in (*forms, wrong)
+                          if refuses(line, option, value.format(now=now))], [wrong],
+                         f"{line} --{option}")
+    node.run("put", "s", "empty", "k", "w", "--input", "s/a")
+    node.run("put", "s", "a", "3", '{"x":"r"}')
+    node.run("tag", "s", "2h")
+    checks.equal([len(node.json("lineage", "s", "a", "--since", value).one()["steps"])
+                  for value in ("1h", "2h")], [1, 0], "a tag precedes a duration of its name")
 
 
 def problems(checks, place):

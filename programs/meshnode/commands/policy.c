@@ -16,18 +16,6 @@ int read_ttl(struct cli_context *ctx, uint64_t *ttl_ms)
     return text == NULL || *ttl_ms != 0 ? CLI_EXIT_DONE : read_span(ctx, "--ttl", text, ttl_ms);
 }
 
-static int policy_read_history(struct cli_context *ctx, uint64_t *ms)
-{
-    const char *text = cli_text(&ctx->args, CLI_OPT_RETENTION);
-    if (text == NULL || strcmp(text, "off") == 0) {
-        return CLI_EXIT_DONE;
-    }
-    *ms = strcmp(text, "all") == 0 ? MESHSYNC_HISTORY_ALL : MESHSYNC_HISTORY_LIVE;
-    return strcmp(text, "all") == 0 || strcmp(text, "live") == 0
-               ? CLI_EXIT_DONE
-               : read_span(ctx, "--history", text, ms);
-}
-
 static int policy_read_guard(struct cli_context *ctx, const char *percent, meshsync_policy *policy)
 {
     const char *keys = cli_text(&ctx->args, CLI_OPT_GUARD);
@@ -62,7 +50,8 @@ int policy_read(struct cli_context *ctx, const char *percent, meshsync_policy *r
     *requested = (meshsync_policy){.size = sizeof *requested};
     int code = read_ttl(ctx, &requested->ttl_ms);
     requested->ttl_ms = requested->ttl_ms == MESHSYNC_TTL_NONE ? 0 : requested->ttl_ms;
-    code = code == CLI_EXIT_DONE ? policy_read_history(ctx, &requested->history_ms) : code;
+    code =
+        code == CLI_EXIT_DONE ? read_history(ctx, CLI_OPT_RETENTION, &requested->history_ms) : code;
     return code == CLI_EXIT_DONE ? policy_read_guard(ctx, percent, requested) : code;
 }
 

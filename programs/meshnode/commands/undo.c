@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "audit/local.h"
 #include "commands.h"
 #include "commands/access.h"
 #include "durations.h"
@@ -73,20 +72,6 @@ static void undo_print(struct cli_context *ctx, const meshsync_undo_report *repo
     }
 }
 
-/* Replaces a duration in *text with the time so long ago, which it writes to `time`. */
-static int undo_read_bound(struct cli_context *ctx, enum cli_option option, char time[32],
-                           const char **text)
-{
-    uint64_t ms = 0;
-    if (*text == NULL || meshsync_time_parse(*text, &ms, NULL) == MESHSYNC_OK) {
-        return CLI_EXIT_DONE;
-    }
-    const int code = read_past(ctx, option, local_now_us() / 1000, &ms);
-    (void)snprintf(time, 32, "time:%" PRIu64, ms);
-    *text = time;
-    return code;
-}
-
 int cmd_undo(struct cli_context *ctx, int argc, char **argv)
 {
     const struct cli_args *args = &ctx->args;
@@ -118,9 +103,9 @@ int cmd_undo(struct cli_context *ctx, int argc, char **argv)
     struct table_key key = {.typed = false};
     char since[32];
     char until[32];
-    int code = undo_read_bound(ctx, CLI_OPT_SINCE_TIME, since, &selection.since);
+    int code = read_past_text(ctx, CLI_OPT_SINCE_TIME, since, &selection.since);
     if (code == CLI_EXIT_DONE) {
-        code = undo_read_bound(ctx, CLI_OPT_UNTIL, until, &selection.until);
+        code = read_past_text(ctx, CLI_OPT_UNTIL, until, &selection.until);
     }
     code = code == CLI_EXIT_DONE ? find_space(ctx, argv[0], &space) : code;
     if (code == CLI_EXIT_DONE) {

@@ -16,6 +16,8 @@
 #include "durations.h"
 
 enum { DAY_HOURS = 24 };
+/* A node's shortest retention period. It also stands for "live" and for shorter periods. */
+enum { HISTORY_MS_MIN = 1000 };
 
 /* Parses the options that take a number of bytes. */
 static int node_options_rates(struct cli_context *ctx, meshsync_options *options)
@@ -101,22 +103,13 @@ static int node_options_hours(struct cli_context *ctx, meshsync_options *options
 
 static int node_options_history(struct cli_context *ctx, meshsync_options *options)
 {
-    const char *text = cli_text(&ctx->args, CLI_OPT_HISTORY);
     uint64_t ms = 0;
-    char number[24];
-    /* The words of 'collection --history'. A node's shortest period stands for "live". */
-    if (text == NULL || strcmp(text, "off") == 0 || strcmp(text, "all") == 0) {
-        return CLI_EXIT_DONE;
+    const int code = read_history(ctx, CLI_OPT_HISTORY, &ms);
+    if (code == CLI_EXIT_DONE && ms != 0 && ms != MESHSYNC_HISTORY_ALL) {
+        const bool is_short = ms == MESHSYNC_HISTORY_LIVE || ms < HISTORY_MS_MIN;
+        options->history_ms = is_short ? HISTORY_MS_MIN : ms;
     }
-    const int code = read_span(ctx, "--history", strcmp(text, "live") == 0 ? "1s" : text, &ms);
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    (void)snprintf(number, sizeof number, "%" PRIu64, ms);
-    return meshsync_options_set(options, "history_ms", number, NULL) == MESHSYNC_OK
-               ? CLI_EXIT_DONE
-               : cli_usage(ctx, "--history takes a duration from 1 second to 100 years, not '%s'",
-                           text);
+    return code;
 }
 
 static int node_options_advertise(struct cli_context *ctx, meshsync_options *options)

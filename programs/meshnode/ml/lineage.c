@@ -5,6 +5,7 @@
 #include <meshsync/lineage.h>
 
 #include "commands/op_format.h"
+#include "durations.h"
 #include "lookup.h"
 #include "ml/interrupt.h"
 #include "print.h"
@@ -97,6 +98,26 @@ static int lineage_print_all(struct cli_context *ctx, meshsync_lineage_walk *wal
     return CLI_EXIT_DONE;
 }
 
+/* Lets --since take a duration, as it does in other commands, unless a tag has that name. */
+static int lineage_read_since(struct cli_context *ctx, meshsync_space *space, char time[32],
+                              const char **version)
+{
+    meshsync_version_position at = {.size = sizeof at};
+    uint64_t ms = 0;
+    if (*version == NULL || meshsync_duration_parse(*version, 0, &ms, NULL) != MESHSYNC_OK) {
+        return CLI_EXIT_DONE;
+    }
+    const meshsync_status as_tag = meshsync_version_locate(space, *version, NULL, 0, &at, NULL);
+    if (as_tag != MESHSYNC_E_NOT_FOUND && as_tag != MESHSYNC_E_INVALID) {
+        return CLI_EXIT_DONE;
+    }
+    const int code = read_past_text(ctx, CLI_OPT_SINCE_VERSION, time, version);
+    if (meshsync_version_locate(space, *version, NULL, 0, &at, NULL) == MESHSYNC_E_INVALID) {
+        *version = NULL; /* The period covers the whole life of the space. */
+    }
+    return code;
+}
+
 int cmd_lineage(struct cli_context *ctx, int argc, char **argv)
 {
     const bool down =
@@ -110,14 +131,18 @@ int cmd_lineage(struct cli_context *ctx, int argc, char **argv)
         return cli_usage(ctx,
                          "--upstream and --at cannot be combined with --downstream or --since");
     }
+    const char *version = cli_text(&ctx->args, down ? CLI_OPT_SINCE_VERSION : CLI_OPT_AT);
+    char time[32];
     int code = find_space(ctx, argv[0], &space);
+    if (code == CLI_EXIT_DONE && down) {
+        code = lineage_read_since(ctx, space, time, &version);
+    }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     meshsync_set_interrupt(io_interrupted, &ctx->io);
     meshsync_status status = meshsync_lineage_open(
-        space, argv[1], down ? MESHSYNC_DOWNSTREAM : MESHSYNC_UPSTREAM,
-        cli_text(&ctx->args, down ? CLI_OPT_SINCE_VERSION : CLI_OPT_AT), &walk, &error);
+        space, argv[1], down ? MESHSYNC_DOWNSTREAM : MESHSYNC_UPSTREAM, version, &walk, &error);
     meshsync_set_interrupt(NULL, NULL);
     status = status == MESHSYNC_OK ? meshsync_lineage_compacted(walk, &before_ms, &error) : status;
     code = status != MESHSYNC_OK ? cli_error(ctx, status, &error)
