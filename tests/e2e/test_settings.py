@@ -24,10 +24,10 @@ HOMONYMS = {
     "to": {"URL", "VERSION"}, "until": {"K", "T"}, "version": {"N", "TOKEN"},
 }
 # For an option that several commands parse: its forms, a wrong value, and the commands.
-PAST = ("2h", "1h30min", "PT90M", "1ms", "100y", "{now}")
+PAST = ("2h", "1h30min", "PT90M", "1ms", "{now}")
 FORMS = {
-    "since": (PAST, "5m", ("undo s --dry-run", "audit log", "lineage s a")),
-    "until": (PAST, "5m", ("undo s --dry-run --since 100y", "audit log")),
+    "since": ((*PAST, "100y"), "5m", ("undo s --dry-run --by {me}", "audit log", "lineage s a")),
+    "until": (PAST, "5m", ("undo s --dry-run --by {me}", "audit log")),
     "history": (("30d", "P1D", "500ms", "100y", "live", "all", "off"), "30",
                 ("collection s empty", "run")),
     "expires": (("90", "1h30min", "P1D", "9999-01-01", "never"), "2001-01-01",
@@ -118,9 +118,10 @@ def same_forms(checks, place, node):
         if line == "run":  # Starting a node for each value would take too long.
             config = place.write("forms.conf", f"[node]\n{option} = {value}")
             return command(None, "config", "check", config).code != 0
-        return node.run(*line.format(pushed=place.path("pushed")).split(), f"--{option}", value,
-                        data="").code != 0
+        words = line.format(pushed=place.path("pushed"), me=me).split()
+        return node.run(*words, f"--{option}", value, data="").code != 0
 
+    me = node.json("id").one()["id"]
     users = {}
     for line in command(None, "help", "--json").lines():
         for option in line["options"]:
@@ -143,7 +144,7 @@ def same_forms(checks, place, node):
     node.run("put", "s", "empty", "k", "w", "--input", "s/a")
     node.run("put", "s", "a", "3", '{"x":"r"}')
     node.run("tag", "s", "2h")
-    checks.equal([len(node.json("lineage", "s", "a", "--since", value).one()["steps"])
+    checks.equal([len(node.json("lineage", "s", "a", "--since", value).one().get("steps", ()))
                   for value in ("1h", "2h")], [1, 0], "a tag precedes a duration of its name")
 
 

@@ -150,7 +150,7 @@ static void write_for(uint32_t writer, uint32_t node)
 
 /* --- what it costs ---------------------------------------------------------------------------- */
 
-/* Row 4 of the table in docs/internals/testing.md. */
+/* If 10 of 10,000 actors wrote since the last session, a delta needs at most 100 bytes. */
 static void ten_of_ten_thousand_cost_a_hundred_bytes(void **state)
 {
     static const char *const who[3] = {"all at who accepted", "all at who dialled",

@@ -211,7 +211,7 @@ static void meet_often(struct cost *cost)
     qsort(cost->bytes, MEETINGS, sizeof cost->bytes[0], compare_costs);
 }
 
-/* Row 5 of the table in docs/internals/testing.md. */
+/* If 100 of 10,000 actors differ without an earlier sync, sketches need at most 8,000 bytes. */
 static void a_hundred_of_ten_thousand_cost_little(void **state)
 {
     static const struct {
