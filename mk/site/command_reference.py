@@ -46,8 +46,10 @@ def help_blocks(commands: list[Command]) -> Iterator[str]:
         subject = f"`{command['name']}`: " if len(commands) > 1 else ""
         yield f"{subject}{prose(command['summary'])}."
     for details in dict.fromkeys(filter(None, (command["details"] for command in commands))):
-        has_layout = "\n " in f"\n{details}"
-        yield f"```text\n{details.rstrip()}\n```" if has_layout else prose(" ".join(details.split()))
+        if re.search(r"^ ", details, re.MULTILINE):
+            yield f"```text\n{details.rstrip()}\n```"
+        else:
+            yield prose(" ".join(details.split()))
 
 
 def option_rows(commands: list[Command], described: set[str]) -> Iterator[list[str]]:

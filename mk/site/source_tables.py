@@ -3,6 +3,7 @@
 
 <!-- table: struct NAME -->    the members of a public struct
 <!-- table: rows MACRO -->     the X(name, kind, "meaning") rows of a public macro
+<!-- table: metrics HEADER --> the metrics that meshnode makes of the statistics in a header
 <!-- table: limits FOLDER -->  the limits that the files in and below a folder define"""
 
 import functools
@@ -13,7 +14,7 @@ from pathlib import Path
 
 import c_reference
 
-MARK = re.compile(r"<!-- table: (struct|rows|limits) (\S+) -->")
+MARK = re.compile(r"<!-- table: (struct|rows|metrics|limits) (\S+) -->")
 COMMENT = r"/\*+<?(?P<{}>(?:(?!\*/).)*)\*/"
 CONSTANT = re.compile(
     rf"(?:^ *{COMMENT.format('above')}\n|^)(?:#define |enum {{ | +(?=\w+ = ))(?P<name>[A-Z]\w+)"
@@ -84,12 +85,24 @@ def rows(name: str) -> Iterator[str]:
                 for member, kind, meaning in c_reference.X_ROW.findall(body)))
 
 
+def statistics(header: Path) -> dict[str, str]:
+    """Returns the meaning of each statistic, by the name of its metric."""
+    return {f"{name}_total" if kind == "TOTAL" else re.sub(r"_ms$", "_seconds", name): meaning
+            for name, kind, meaning in c_reference.X_ROW.findall(header.read_text("utf-8"))}
+
+
+def metrics(header: str) -> Iterator[str]:
+    yield c_reference.table(["Metric", "Meaning"], (
+        [f"`{name}`", meaning] for name, meaning in statistics(Path(header)).items()))
+
+
 def expand(page: str, text: str) -> str:
     def rebased(link: re.Match[str]) -> str:
         return os.path.relpath(f"{c_reference.FOLDER}/{link[0]}", os.path.dirname(page))
 
     def table(mark: re.Match[str]) -> str:
-        blocks = list({"struct": struct, "rows": rows, "limits": limits}[mark[1]](mark[2]))
+        makers = {"struct": struct, "rows": rows, "metrics": metrics, "limits": limits}
+        blocks = list(makers[mark[1]](mark[2]))
         if not blocks:
             raise LookupError(f"{page}: the sources have nothing for {mark[0]}")
         return re.sub(r"(?<=\]\()[\w./-]+\.md", rebased, "\n\n".join(blocks))

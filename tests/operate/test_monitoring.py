@@ -16,6 +16,8 @@ import urllib.parse
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "mk/site"))
+import source_tables  # noqa: E402
 from scrape import get, must, samples, start, url_of  # noqa: E402
 from support import ROOT, Place, converged, main, until  # noqa: E402
 
@@ -217,6 +219,7 @@ def reference(checks, place):
     promtool(checks, "check", "metrics", data=pages["busy"])
     exported = set(re.findall(r"^# TYPE meshsync_(\w+)", "".join(pages.values()), re.M))
     listed = re.findall(r"^\| `(\w+)", Path(ROOT, "docs/reference/metrics.md").read_text(), re.M)
+    listed += source_tables.statistics(Path(ROOT, "include/meshsync/stats.h"))
     checks.equal(exported ^ set(listed), set(), "the manual's metrics")
     used = re.findall(r"meshsync_(\w+?)(?:_bucket)?\b", RULES.read_text())
     checks.equal(set(used) - exported, set(), "the rules' metrics")
