@@ -12,6 +12,7 @@
 
 #include "base/error.h"
 #include "base/interrupt.h"
+#include "bucket/patience.h"
 #include "bucket/worker.h"
 
 struct msy_bucket {
@@ -24,6 +25,7 @@ struct msy_bucket {
     bool cancelled, has_clock;
     int64_t clock_offset_ms;
     struct bucket_counters counters;
+    struct bucket_patience patience;
     bool taken[BUCKET_CALLS_MAX];
     struct worker workers[BUCKET_CALLS_MAX];
 };
@@ -216,6 +218,13 @@ static meshsync_status bucket_call_on(struct msy_bucket *bucket, struct worker *
     return status;
 }
 
+static uint64_t bucket_now_ms(void)
+{
+    struct timespec now = {.tv_sec = 0};
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
 static meshsync_status bucket_call(const struct msy_bucket_caller *caller, struct bucket_call *call,
                                    meshsync_error *error)
 {
@@ -225,9 +234,18 @@ static meshsync_status bucket_call(const struct msy_bucket_caller *caller, struc
         return msy_fail(error, MESHSYNC_E_CANCELLED,
                         "the call was interrupted, or the bucket is being closed");
     }
-    worker->request.throttle_ms =
-        caller->throttle_ms != NULL ? caller->throttle_ms(caller->user) : 0;
+    const uint32_t wanted_ms = caller->throttle_ms != NULL ? caller->throttle_ms(caller->user) : 0;
+    (void)pthread_mutex_lock(&bucket->lock);
+    const uint64_t began_ms = bucket_now_ms();
+    const uint32_t left_ms = bucket_patience_left_ms(&bucket->patience, began_ms);
+    (void)pthread_mutex_unlock(&bucket->lock);
+    worker->request.throttle_ms = wanted_ms < left_ms ? wanted_ms : left_ms;
     const meshsync_status status = bucket_call_on(bucket, worker, call, error);
+    const bool was_turned_away =
+        worker->reply.throttled > 0 && status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND;
+    (void)pthread_mutex_lock(&bucket->lock);
+    bucket_patience_note(&bucket->patience, began_ms, bucket_now_ms(), was_turned_away);
+    (void)pthread_mutex_unlock(&bucket->lock);
     bucket_release(bucket, worker);
     return status;
 }
