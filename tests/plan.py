@@ -206,6 +206,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "python/test_federated_names", "python/test_file_links",
         "python/test_branch_history",
         "python/test_lineage_kept", "python/test_key_histories", "e2e/test_resync",
+        "e2e/test_compacted_clocks",
         "python/test_journal", "python/test_local_program", "python/test_many_writers",
         "python/test_misuse", "python/test_signatures", "python/test_stolen_disk",
         "python/test_tag_promise", "sim/test_checkpoints", "sim/test_contents",
@@ -571,7 +572,8 @@ def with_release(name, release, *arguments, goals=(), **more):
 # The releases with which each tests/compat/*_with_release.py runs.
 WITH_RELEASES = {
     "branches": "0.3", "cells": "0.5", "dialects": "0.3", "envelopes": "0.3 0.4", "files": "0.2",
-    "folders": "0.3 0.4", "members": "0.4", "ml": "0.5", "pipeline": "0.5", "positions": "0.4",
+    "folders": "0.3 0.4", "lineage": "0.5", "members": "0.4", "ml": "0.5", "pipeline": "0.5",
+    "positions": "0.4",
     "profiles": "0.3", "read_keys": "0.4", "renames": "0.4", "rules": "0.2", "shares": "0.4 0.5",
     "snapshots": "0.2", "stores": "0.1 0.2", "tokens": "0.3 0.4", "undo": "0.1 0.2 0.4",
     "widening": "0.5",

@@ -15,9 +15,14 @@ enum { MSY_KEPT_SPARE_MAX = 256 };
 enum { MSY_KEPT_DEPTH_MAX = 256 };
 /* A commit is described with the hashes of up to four keys. */
 enum { MSY_KEPT_KEYS_BYTES = 16 };
+/* A rank has 63 bits. The top bit is set if the record's author had only timestamps to go by. */
+enum { MSY_KEPT_RANK_BYTES = 8 };
+#define MSY_KEPT_BY_TIME (UINT64_C(1) << 63)
+#define MSY_KEPT_NO_RECORD SIZE_MAX
 
 struct msy_kept_parts {
     meshsync_bytes spans, commits, runs, keys;
+    meshsync_bytes ranks; /* Empty in the records of releases 0.4 and 0.5. */
 };
 
 /* The first member of the items of each sorted array. */
@@ -34,11 +39,30 @@ struct msy_kept_span {
     bool is_whole;
 };
 
+/* A change that a record describes or, for a query, that the log has. */
+struct msy_kept_commit {
+    struct msy_kept_key key;
+    uint64_t hlc;
+    uint64_t rank;     /* The timestamp, if the record has no ranks. */
+    uint64_t position; /* Set by msy_kept_arrange(), as are lsn, is_local and is_guessed. */
+    uint64_t lsn;      /* 0 unless the log has the change. */
+    size_t run;        /* An offset in kept->runs. */
+    size_t record;     /* Its number, or MSY_KEPT_NO_RECORD. */
+    bool has_data;     /* False if it wrote only control records. */
+    bool is_unranked;  /* True if its record has no ranks. */
+    bool by_time;      /* True if its place rests on its timestamp. */
+    bool is_guessed;   /* True if that timestamp may contradict the true order. */
+    bool is_local;
+    bool is_held; /* Used by msy_kept_trim(). */
+};
+
 struct msy_kept_record {
     uint8_t id[MSY_KEPT_ID_CHARS];
+    uint64_t lsn;
+    bool has_ranks;
     bool is_needed; /* Set by msy_kept_draft(). */
-    bool is_held;   /* Set by msy_kept_trim(), as is the timestamp of the newest commit. */
-    uint64_t hlc;
+    bool is_held;   /* Set by msy_kept_trim(), as is the position of the newest commit. */
+    uint64_t position;
     size_t purged_at, purged_len; /* Its replacement in kept->purged, if an erasure changes it. */
 };
 
@@ -47,8 +71,12 @@ enum msy_kept_use { MSY_KEPT_QUERY, MSY_KEPT_TAG, MSY_KEPT_COMPACT };
 struct msy_kept {
     struct msy_store_txn *txn; /* Borrowed. The caller may replace it between calls. */
     uint32_t space;
-    bool has_commits; /* Set before loading, for msy_kept_next() and msy_kept_locate(). */
+    bool has_commits;      /* Set before loading, for msy_kept_next() and msy_kept_locate(). */
+    const uint8_t *device; /* This node's id. Set along with has_commits. */
     struct msy_buf records, spans, commits, runs;
+    struct msy_buf order;        /* Of size_t: the numbers of the commits, by ascending position. */
+    uint64_t last_rank;          /* The highest of the loaded records. */
+    uint64_t past;               /* From this LSN on, the order is that of the log. */
     struct msy_buf wanted;       /* Of struct msy_kept_key: the last tagged change of each actor. */
     struct msy_vector described; /* Set by msy_kept_cover_last_tag(). */
     size_t returned;
@@ -57,6 +85,15 @@ struct msy_kept {
     struct msy_buf erased, purged;
 };
 
+/* Returns the number after `previous` that is closest to a timestamp. */
+static inline uint64_t msy_kept_after(uint64_t previous, uint64_t hlc)
+{
+    const uint64_t next = hlc > previous ? hlc : previous + 1;
+    return next < MSY_KEPT_BY_TIME ? next : MSY_KEPT_BY_TIME - 1;
+}
+
+/* Compares two items that start with a struct msy_kept_key. */
+int msy_kept_key_order(const void *left, const void *right);
 void msy_kept_init(struct msy_kept *kept, struct msy_alloc *alloc);
 void msy_kept_fini(struct msy_kept *kept);
 size_t msy_kept_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes id);
@@ -92,10 +129,18 @@ meshsync_status msy_kept_draft(struct msy_kept *kept, uint64_t probes, struct ms
  * If there are any, encodes a gap record, which keeps later drafts from describing them again. */
 meshsync_status msy_kept_trim(struct msy_kept *kept, struct msy_buf *array);
 
-/* Gets the next described commit that the log lacks, or E_END. `storage` holds its texts. */
+/* After loading with has_commits: gives each commit a position that follows causality. A query
+ * adds the changes of the log. */
+meshsync_status msy_kept_arrange(struct msy_kept *kept);
+/* Fills in a commit from a record of the log that is no stub. */
+meshsync_status msy_kept_identify(const struct msy_kept *kept, uint64_t lsn,
+                                  const struct msy_record *record, struct msy_kept_commit *commit);
+/* Gets the next arranged commit, newest first, or E_END. `storage` holds its texts. Its `lsn` is
+ * the position, or 0 if that is a guess. */
 meshsync_status msy_kept_next(struct msy_kept *kept, struct msy_keylog *storage,
-                              meshsync_history_change *change);
-/* Like msy_resolve_locate(), but the positions are timestamps. */
+                              meshsync_history_change *change, meshsync_error *error);
+/* Like msy_resolve_locate(), with the positions of the arranged commits. at.old_changes counts the
+ * ends of the version whose positions are guesses. */
 meshsync_status msy_kept_locate(struct msy_kept *kept, const char *version,
                                 struct msy_location *location, meshsync_error *error);
 

@@ -2,6 +2,8 @@
 /* Summarizes tagged commits in a lineage record. */
 #include "state/kept_lineage.h"
 
+#include <stdlib.h>
+
 #include "leaf/control.h"
 #include "wire/msgpack_check.h"
 
@@ -23,9 +25,15 @@ struct summary_run {
     uint64_t lsn, series, repeats;
 };
 
+/* The place of a described commit in the log. */
+struct summary_place {
+    uint64_t lsn;
+    size_t index;
+};
+
 struct summary {
     struct msy_kept *kept;
-    struct msy_buf spans, commits, runs, keys, names, run;
+    struct msy_buf spans, commits, runs, keys, ranks, places, names, run;
     struct msy_change change;
     uint8_t hashes[MSY_KEPT_KEYS_BYTES];
     struct msy_change_header header;
@@ -152,6 +160,7 @@ static meshsync_status summary_add(struct summary *at, uint64_t lsn)
         memcpy(at->commits.data + run->commit, commit, sizeof commit);
         memcpy(at->keys.data + run->commit / sizeof commit * sizeof at->hashes, at->hashes,
                sizeof at->hashes);
+        ((struct summary_place *)(void *)at->places.data)[run->commit / sizeof commit].lsn = lsn;
         run->lsn = lsn;
         return MESHSYNC_OK;
     }
@@ -171,6 +180,8 @@ static meshsync_status summary_add(struct summary *at, uint64_t lsn)
         is_known ? MESHSYNC_OK : msy_buf_append(&at->runs, at->run.data, at->run.len);
     status =
         status == MESHSYNC_OK ? msy_buf_append(&at->keys, at->hashes, sizeof at->hashes) : status;
+    const struct summary_place place = {lsn, at->commits.len / sizeof commit};
+    status = status == MESHSYNC_OK ? msy_buf_append(&at->places, &place, sizeof place) : status;
     return status == MESHSYNC_OK ? msy_buf_append(&at->commits, commit, sizeof commit) : status;
 }
 
@@ -223,6 +234,39 @@ static meshsync_status summary_span(struct summary *at, const struct msy_kept_ke
     return status == MESHSYNC_OK ? msy_buf_append(&at->spans, span, sizeof span) : status;
 }
 
+static int summary_place_order(const void *left, const void *right)
+{
+    const struct summary_place *a = left;
+    const struct summary_place *b = right;
+    return (a->lsn > b->lsn) - (a->lsn < b->lsn);
+}
+
+/* Ranks the commits in the order of the log, after those of all known records. Ranks stay close to
+ * timestamps, so that they can be compared with the records that have none. */
+static meshsync_status summary_rank(struct summary *at)
+{
+    struct summary_place *places = (void *)at->places.data;
+    const size_t count = at->places.len / sizeof *places;
+    struct msy_space_origin origin;
+    uint64_t rank = at->kept->last_rank;
+    meshsync_status status = msy_space_origin(at->kept->txn, at->kept->space, &origin);
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        status = msy_buf_append_be64(&at->ranks, 0);
+    }
+    if (status != MESHSYNC_OK || count == 0) {
+        return status;
+    }
+    qsort(places, count, sizeof *places, summary_place_order);
+    for (size_t i = 0; i < count; i++) {
+        const uint8_t *commit = at->commits.data + places[i].index * MSY_KEPT_COMMIT_BYTES;
+        rank = msy_kept_after(rank, msy_get_be64(commit + 12));
+        /* A snapshot is installed in the order of timestamps. */
+        msy_put_be64(at->ranks.data + places[i].index * MSY_KEPT_RANK_BYTES,
+                     places[i].lsn <= origin.swap_lsn ? rank | MSY_KEPT_BY_TIME : rank);
+    }
+    return MESHSYNC_OK;
+}
+
 static meshsync_status summary_write(struct summary *at, uint64_t probes, struct msy_buf *array)
 {
     meshsync_status status = msy_kept_want_earlier(at->kept);
@@ -235,11 +279,13 @@ static meshsync_status summary_write(struct summary *at, uint64_t probes, struct
     for (size_t i = 0; i < count && status == MESHSYNC_OK && at->is_wanted; i++) {
         status = summary_span(at, &keys[i]);
     }
+    status = status == MESHSYNC_OK ? summary_rank(at) : status;
     if (status != MESHSYNC_OK || at->spans.len == 0) {
         return status;
     }
     const struct msy_kept_parts parts = {msy_buf_bytes(&at->spans), msy_buf_bytes(&at->commits),
-                                         msy_buf_bytes(&at->runs), msy_buf_bytes(&at->keys)};
+                                         msy_buf_bytes(&at->runs), msy_buf_bytes(&at->keys),
+                                         msy_buf_bytes(&at->ranks)};
     msy_buf_reset(&at->run);
     status = msy_kept_encode(&parts, &at->run);
     status = status == MESHSYNC_OK
@@ -257,7 +303,7 @@ meshsync_status msy_kept_draft(struct msy_kept *kept, uint64_t probes, struct ms
     at->kept = kept;
     msy_buf_init(&at->names, array->alloc, UINT16_MAX);
     msy_buf_init(&at->run, array->alloc, MESHSYNC_VALUE_BYTES_MAX);
-    at->spans = at->commits = at->runs = at->keys = at->run;
+    at->spans = at->commits = at->runs = at->keys = at->ranks = at->places = at->run;
     msy_change_init(&at->change, array->alloc);
     const struct msy_keylog_query all = {
         .txn = kept->txn, .space = kept->space, .path = msy_key_name("")};
@@ -268,6 +314,8 @@ meshsync_status msy_kept_draft(struct msy_kept *kept, uint64_t probes, struct ms
     msy_buf_fini(&at->commits);
     msy_buf_fini(&at->runs);
     msy_buf_fini(&at->keys);
+    msy_buf_fini(&at->ranks);
+    msy_buf_fini(&at->places);
     msy_change_fini(&at->change);
     msy_buf_fini(&at->names);
     msy_buf_fini(&at->run);

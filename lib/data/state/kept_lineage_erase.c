@@ -204,7 +204,7 @@ static meshsync_status purge_record(struct purge *at, struct msy_buf *out)
     }
     msy_free(out->alloc, at->moved, moved_bytes);
     const struct msy_kept_parts parts = {msy_buf_bytes(&at->spans), msy_buf_bytes(&at->commits),
-                                         msy_buf_bytes(&at->runs), at->old.keys};
+                                         msy_buf_bytes(&at->runs), at->old.keys, at->old.ranks};
     return status == MESHSYNC_OK ? msy_kept_encode(&parts, out) : status;
 }
 

@@ -67,8 +67,11 @@ static meshsync_status recent_read_ops(struct recent_search *at, uint64_t lsn, b
         if (!msy_control_is(op->path, "tag")) {
             at->has_decision = at->has_decision || !msy_control_is(op->path, "schema");
         } else if (op->path.len > len && memcmp(op->path.data, prefix, len) == 0) {
-            has_record = true;
             status = msy_kept_load_one(at->kept, op->path);
+            /* Only a record with ranks shows the highest rank of those that its author knew. */
+            const struct msy_kept_record *records = (void *)at->kept->records.data;
+            has_record = status == MESHSYNC_OK &&
+                         records[at->kept->records.len / sizeof *records - 1].has_ranks;
         } else {
             has_tips = has_tips || recent_tips(op, &tips);
         }

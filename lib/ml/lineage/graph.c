@@ -223,52 +223,26 @@ static bool graph_commit(struct msy_graph *graph, const meshsync_history_change 
                        sizeof(struct msy_graph_commit *), NULL) != MESHSYNC_OK) {
         return false;
     }
-    *commit = (struct msy_graph_commit){run, change->lsn, change->hlc, change->version.len};
+    *commit = (struct msy_graph_commit){.run = run,
+                                        .lsn = change->lsn,
+                                        .hlc = change->hlc,
+                                        .is_guessed = change->lsn == 0,
+                                        .token_len = change->version.len};
     memcpy(commit->token, change->version.bytes, change->version.len);
     graph->commits[graph->commits_count++] = commit;
-    graph->by_time = graph->by_time || change->lsn == 0;
     return true;
 }
 
-static int graph_time_order(const void *left, const void *right)
+/* Asks for the position that the kept history has guessed for the last commit. */
+static meshsync_status graph_guess(struct msy_graph *graph, const meshsync_token *token,
+                                   meshsync_error *error)
 {
-    const struct msy_graph_commit *a = *(struct msy_graph_commit *const *)left;
-    const struct msy_graph_commit *b = *(struct msy_graph_commit *const *)right;
-    const int order = msy_graph_order(b->hlc, a->hlc);
-    return order != 0 ? order
-                      : msy_bytes_compare(msy_bytes(b->token, b->token_len),
-                                          msy_bytes(a->token, a->token_len));
-}
-
-/* Discarded commits have no place in the log, but timestamps follow causality too. */
-static void graph_order_by_time(struct msy_graph *graph)
-{
-    struct msy_graph_commit **commits = graph->commits;
-    size_t count = 0;
-    qsort(commits, graph->commits_count, sizeof(struct msy_graph_commit *), graph_time_order);
-    for (size_t i = 0; i < graph->commits_count; i++) {
-        commits[i]->lsn = commits[i]->hlc;
-        /* A commit that was discarded during the query is in both histories. */
-        if (count == 0 || graph_time_order(&commits[count - 1], &commits[i]) != 0) {
-            commits[count++] = commits[i];
-        }
-    }
-    graph->commits_count = count;
-}
-
-/* Moves a time back to the last commit before it, which is where the log would place it. */
-static uint64_t graph_last_until(const struct msy_graph *graph, uint64_t hlc)
-{
-    size_t low = 0;
-    for (size_t high = graph->commits_count; low < high;) {
-        const size_t middle = low + (high - low) / 2;
-        if (graph->commits[middle]->hlc > hlc) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low < graph->commits_count ? graph->commits[low]->hlc : 0;
+    char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_version_position at = {.size = sizeof at};
+    meshsync_token_format(token, text);
+    const meshsync_status status = meshsync_history_locate(graph->kept, text, NULL, 0, &at, error);
+    graph->commits[graph->commits_count - 1]->lsn = at.first;
+    return status;
 }
 
 static meshsync_status graph_read_history(struct msy_graph *graph, meshsync_history *history,
@@ -281,28 +255,32 @@ static meshsync_status graph_read_history(struct msy_graph *graph, meshsync_hist
         if (status == MESHSYNC_OK && change.excluded == 0 && !graph_commit(graph, &change)) {
             status = msy_ml_no_memory(error);
         }
+        if (status == MESHSYNC_OK && change.excluded == 0 && change.lsn == 0) {
+            status = graph_guess(graph, &change.version, error);
+        }
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 static meshsync_status graph_read(struct msy_graph *graph, meshsync_error *error)
 {
-    meshsync_history *history = NULL;
-    meshsync_status status = meshsync_history_open(graph->space, NULL, NULL, &history, error);
-    status = status == MESHSYNC_OK ? graph_read_history(graph, history, error) : status;
-    meshsync_history_close(history);
-    /* Ask last, so that a compaction during the loop is reported too. */
     graph->info.size = sizeof graph->info;
-    status =
-        status == MESHSYNC_OK ? meshsync_space_get_info(graph->space, &graph->info, error) : status;
-    if (status == MESHSYNC_OK && graph->info.readable_ms != 0) {
-        status = meshsync_history_open_kept(graph->space, &graph->kept, error);
-        status = status == MESHSYNC_OK ? graph_read_history(graph, graph->kept, error) : status;
+    meshsync_status status = meshsync_space_get_info(graph->space, &graph->info, error);
+    if (status == MESHSYNC_OK && graph->info.readable_ms == 0) {
+        meshsync_history *history = NULL;
+        status = meshsync_history_open(graph->space, NULL, NULL, &history, error);
+        status = status == MESHSYNC_OK ? graph_read_history(graph, history, error) : status;
+        meshsync_history_close(history);
+        /* Ask again, in case a compaction began during the loop. */
+        status = status == MESHSYNC_OK ? meshsync_space_get_info(graph->space, &graph->info, error)
+                                       : status;
     }
-    if (graph->by_time) {
-        graph_order_by_time(graph);
+    if (status != MESHSYNC_OK || graph->info.readable_ms == 0) {
+        return status;
     }
-    return status;
+    graph->commits_count = 0;
+    status = meshsync_history_open_kept(graph->space, &graph->kept, error);
+    return status == MESHSYNC_OK ? graph_read_history(graph, graph->kept, error) : status;
 }
 
 /* ---- Inputs ---- */
@@ -321,12 +299,10 @@ meshsync_status msy_graph_locate(struct msy_graph *graph, const char *text,
     }
     version->at.size = sizeof version->at;
     meshsync_status status =
-        graph->by_time
+        graph->kept != NULL
             ? meshsync_history_locate(graph->kept, text, bounds, count, &version->at, error)
             : meshsync_version_locate(graph->space, text, bounds, count, &version->at, error);
-    if (graph->by_time) {
-        version->at.first = graph_last_until(graph, version->at.first);
-    }
+    version->is_guessed = graph->kept != NULL && version->at.old_changes != 0;
     if (status == MESHSYNC_OK && version->at.named != 0) {
         version->bounds = msy_ml_arena_alloc(&graph->arena, count * sizeof *version->bounds);
         status = version->bounds != NULL ? status : msy_ml_no_memory(error);
@@ -415,17 +391,25 @@ static meshsync_status graph_input(struct msy_graph *graph, const char *text,
     return at != NULL ? graph_input_version(graph, at + 1, input, error) : MESHSYNC_OK;
 }
 
+bool msy_graph_order_is_guessed(struct msy_graph_edge read)
+{
+    const struct msy_graph_input *input = &read.commit->run->inputs[read.input];
+    return input->node->has_guesses &&
+           (read.commit->is_guessed || (input->version != NULL && input->version->is_guessed));
+}
+
 struct msy_graph_view msy_graph_view_of(struct msy_graph_edge read)
 {
     const struct msy_graph_version *version = read.commit->run->inputs[read.input].version;
     const uint64_t own = read.commit->lsn - 1;
+    const bool guessed = msy_graph_order_is_guessed(read);
     /* A name that was set after the commit says nothing about what the commit read. */
     if (version == NULL || !version->known || version->at.named > own) {
-        return (struct msy_graph_view){own, NULL, version != NULL};
+        return (struct msy_graph_view){own, NULL, version != NULL || guessed};
     }
-    /* An earlier tag has exactly its commits, although a fast clock may have dated some later. */
+    /* An earlier tag has exactly its commits, even if a guess has put some of them later. */
     const bool is_exact = version->bounds != NULL || version->at.last < own;
-    return (struct msy_graph_view){is_exact ? version->at.last : own, version->bounds, false};
+    return (struct msy_graph_view){is_exact ? version->at.last : own, version->bounds, guessed};
 }
 
 static int graph_read_order(const void *a, const void *b)
@@ -440,6 +424,7 @@ static bool graph_link_writes(struct msy_graph *graph)
     for (size_t k = 0; k < graph->commits_count; k++) {
         const struct msy_graph_commit *at = graph->commits[k];
         for (size_t i = 0; i < at->run->outputs_count && good; i++) {
+            at->run->outputs[i]->has_guesses |= at->is_guessed;
             good = msy_graph_append(&at->run->outputs[i]->writes, (struct msy_graph_edge){at, 0});
         }
     }

@@ -15,6 +15,7 @@ struct msy_graph_version {
     meshsync_version_position at;
     uint64_t *bounds; /* For a tag, a position per device number. Otherwise NULL. */
     bool known;
+    bool is_guessed; /* True if it ends in a change whose position is guessed. */
 };
 
 struct msy_graph_input {
@@ -35,7 +36,9 @@ struct msy_graph_run {
 
 struct msy_graph_commit {
     const struct msy_graph_run *run;
-    uint64_t lsn, hlc; /* Both are the timestamp if the graph is ordered by time. */
+    uint64_t lsn; /* Its position in the history that was read. */
+    uint64_t hlc;
+    bool is_guessed; /* True if only a timestamp that may be wrong gives that position. */
     uint32_t token_len;
     uint8_t token[];
 };
@@ -55,6 +58,7 @@ struct msy_graph_edges {
 struct msy_graph_node {
     const char *name;
     bool external;
+    bool has_guesses;              /* True if the position of a write is guessed. */
     struct msy_graph_edges writes; /* Newest first. */
     struct msy_graph_edges reads;  /* In ascending order of their views' `last`. */
 };
@@ -74,7 +78,6 @@ struct msy_graph {
     struct msy_graph_commit **commits; /* Newest first. */
     size_t commits_count, commits_capacity;
     meshsync_history *kept;    /* NULL unless the space is compacted. Close it after the query. */
-    bool by_time;              /* True if some commits are no longer in the log. */
     struct msy_ml_arena arena; /* Memory that lasts as long as the graph. */
     char *key;                 /* Scratch space for the key of a run. */
     size_t key_len, key_capacity;
@@ -84,7 +87,7 @@ struct msy_graph {
 struct msy_graph_view {
     uint64_t last;
     const uint64_t *bounds; /* As in struct msy_graph_version. */
-    bool guessed;           /* True if the declared version could not be used. */
+    bool guessed; /* True if the declared version could not be used, or the order is a guess. */
 };
 
 /* Call msy_graph_fini() even after a failure. */
@@ -99,6 +102,8 @@ meshsync_status msy_graph_locate(struct msy_graph *graph, const char *text,
                                  struct msy_graph_version *version, meshsync_error *error);
 /* Returns false if out of memory. */
 bool msy_graph_append(struct msy_graph_edges *edges, struct msy_graph_edge edge);
+/* True if a guessed position may decide which writes a read saw. */
+bool msy_graph_order_is_guessed(struct msy_graph_edge read);
 struct msy_graph_view msy_graph_view_of(struct msy_graph_edge read);
 
 static inline int msy_graph_order(uint64_t a, uint64_t b)

@@ -27,6 +27,7 @@ struct meshsync_lineage_walk {
     struct walk_steps stack, result;
     size_t returned;
     bool upstream;
+    bool is_complete; /* True if the result is what it was before any compaction. */
 };
 
 static bool walk_push(struct walk_steps *steps, struct walk_step step)
@@ -140,6 +141,7 @@ static bool walk_push_group(meshsync_lineage_walk *walk, const struct msy_graph_
         for (size_t k = 0; k < step.commits && inputs > 0; k++) {
             const struct msy_graph_edge read = {edges[k].commit, step.input};
             step.guessed = msy_graph_view_of(read).guessed ? read.commit : step.guessed;
+            walk->is_complete = walk->is_complete && !msy_graph_order_is_guessed(read);
         }
         good = walk_push(&walk->stack, step);
     }
@@ -229,7 +231,7 @@ static meshsync_status walk_query(meshsync_lineage_walk *walk, const char *name,
     if (status == MESHSYNC_OK && walk->upstream && text != NULL && graph->kept != NULL) {
         meshsync_version_position tag = {.size = sizeof tag};
         status = meshsync_history_locate(graph->kept, text, NULL, 0, &tag, error);
-        graph->info.readable_ms = tag.kept != 0 ? 0 : graph->info.readable_ms;
+        walk->is_complete = tag.kept != 0;
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -237,6 +239,7 @@ static meshsync_status walk_query(meshsync_lineage_walk *walk, const char *name,
     struct msy_graph_node *node = msy_graph_find(&graph->collections, name);
     node = node != NULL || walk->upstream ? node : msy_graph_find(&graph->externals, name);
     if (node != NULL) {
+        walk->is_complete = walk->is_complete && !(node->has_guesses && version.is_guessed);
         return walk_search(walk, node, text, &version) ? MESHSYNC_OK : msy_ml_no_memory(error);
     }
     status = meshsync_collection_find(graph->space, name, &info, error);
@@ -335,7 +338,7 @@ meshsync_status meshsync_lineage_compacted(const meshsync_lineage_walk *walk, ui
         return msy_fail(error, MESHSYNC_E_INVALID, "%s is NULL",
                         walk == NULL ? "walk" : "before_ms");
     }
-    *before_ms = walk->graph.info.readable_ms;
+    *before_ms = walk->is_complete ? 0 : walk->graph.info.readable_ms;
     return MESHSYNC_OK;
 }
 

@@ -95,7 +95,7 @@ meshsync_status meshsync_snapshot_open_at(meshsync_space *space, const char *ver
     return status;
 }
 
-/* The positions are timestamps, unless `kept` is NULL. */
+/* The positions are those of `kept`, or LSNs if that is NULL. */
 static meshsync_status version_locate(meshsync_space *space, struct msy_kept *kept,
                                       const char *version, struct msy_location *found,
                                       meshsync_version_position *position, meshsync_error *error)
@@ -241,7 +241,9 @@ meshsync_status meshsync_history_open_kept(meshsync_space *space, meshsync_histo
     if (status == MESHSYNC_OK) {
         meshsync_error inner;
         made->kept.has_commits = true;
+        made->kept.device = made->space->node->id;
         status = msy_kept_load(&made->kept, txn, msy_space_in(txn, made->space->number));
+        status = status == MESHSYNC_OK ? msy_kept_arrange(&made->kept) : status;
         msy_node_end_read(txn);
         status = msy_check_forward(status, msy_check_inner(&inner), "reading the lineage", error);
     }
@@ -289,8 +291,9 @@ static meshsync_status history_step(meshsync_history *history, meshsync_history_
     }
     history->kept.txn = txn;
     if (status == MESHSYNC_OK) {
-        status = history->kept.has_commits ? msy_kept_next(&history->kept, &history->trace, &full)
-                                           : msy_keylog_next(&history->trace, txn, &full, &inner);
+        status = history->kept.has_commits
+                     ? msy_kept_next(&history->kept, &history->trace, &full, &inner)
+                     : msy_keylog_next(&history->trace, txn, &full, &inner);
     }
     msy_node_end_read(txn); /* The transaction can end now, because the result points into
                                history->trace and not into the store. */

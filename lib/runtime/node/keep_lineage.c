@@ -176,6 +176,7 @@ meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, struct ms
         msy_buf_reset(&kept.spans);
         msy_buf_reset(&kept.purged);
         kept.has_commits = true;
+        kept.device = space->node->id;
         status = msy_kept_load(&kept, txn, number);
     }
     status = status == MESHSYNC_OK ? keep_plan(&kept, from, &array) : status;

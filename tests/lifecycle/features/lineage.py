@@ -36,17 +36,10 @@ class Lineage(Feature):
         self.load(device)
         device.cli(f"tag lab with-{model}")
 
-    def is_misdated(self) -> bool:
-        """The documented limit: after a compaction, only timestamps order the commits."""
-        return self.world.has_snapshots and any(f.ahead_s for f in self.model.about(self.name))
-
     def check(self, device: Device) -> None:
         models = [fact for fact in self.model.about(self.name)
                   if fact in device.knows and ":" not in fact.key]
         for fact in models[-CHECKED_MAX:]:
             steps = device.cli(f"lineage lab {fact.key}")["steps"]
             found = sorted(step["input"].removeprefix("lab/") for step in steps)
-            if not self.is_misdated():
-                expect(f"the inputs of {fact.key}", found, sorted(fact.value))
-            elif "@" in fact.value[0]:
-                expect(f"the missing inputs of {fact.key}", set(fact.value) - set(found), set())
+            expect(f"the inputs of {fact.key}", found, sorted(fact.value))

@@ -197,10 +197,38 @@ static void test_kept_record(void **state)
     msy_kept_fini(&kept);
 }
 
+/* The same record, with the rank 9 and the flag for a place that rests on a timestamp. */
+static void test_kept_record_with_ranks(void **state)
+{
+    uint8_t record[90];
+    struct msy_alloc alloc;
+    struct msy_kept kept;
+    struct msy_kept_commit commit;
+    (void)state;
+    assert_int_equal(
+        meshsync_hex_parse(
+            "9601c421414141414141414141414141414141410000000000000000000000000000000201c41800000000"
+            "0000000000000002000000000000000700000000c40dc4026d00c40781a36a6f62a174c400c40880000000"
+            "00000009",
+            record, sizeof record, NULL),
+        MESHSYNC_OK);
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_kept_init(&kept, &alloc);
+    kept.has_commits = true;
+    assert_int_equal(msy_kept_add(&kept, msy_bytes(record, sizeof record)), MESHSYNC_OK);
+    memcpy(&commit, kept.commits.data, sizeof commit);
+    assert_true(commit.hlc == 7 && commit.rank == 9 && commit.by_time && kept.last_rank == 9);
+    record[81] = 7; /* The ranks are then too short. */
+    assert_int_equal(msy_kept_add(&kept, msy_bytes(record, sizeof record - 1)),
+                     MESHSYNC_E_PROTOCOL);
+    msy_kept_fini(&kept);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_kept_record),
+        cmocka_unit_test(test_kept_record_with_ranks),
         cmocka_unit_test_setup_teardown(test_both_directions, pipeline_open, pipeline_close),
         cmocka_unit_test_setup_teardown(test_history_of_the_space, pipeline_open, pipeline_close),
         cmocka_unit_test_setup_teardown(test_odd_inputs, pipeline_open, pipeline_close),
