@@ -573,10 +573,9 @@ def with_release(name, release, *arguments, goals=(), **more):
 WITH_RELEASES = {
     "branches": "0.3", "cells": "0.5", "dialects": "0.3", "envelopes": "0.3 0.4", "files": "0.2",
     "folders": "0.3 0.4", "lineage": "0.5", "members": "0.4", "ml": "0.5", "pipeline": "0.5",
-    "positions": "0.4",
-    "profiles": "0.3", "read_keys": "0.4", "renames": "0.4", "rules": "0.2", "shares": "0.4 0.5",
-    "snapshots": "0.2", "stores": "0.1 0.2", "tokens": "0.3 0.4", "undo": "0.1 0.2 0.4",
-    "widening": "0.5",
+    "positions": "0.4", "profiles": "0.3", "read_keys": "0.4", "renames": "0.4", "rules": "0.2",
+    "shares": "0.4 0.5", "snapshots": "0.2", "stores": "0.1 0.2", "tokens": "0.3 0.4",
+    "undo": "0.1 0.2 0.4", "widening": "0.5",
 }
 
 

@@ -27,10 +27,19 @@ def found(place: Place, old: Device, *models: str) -> Device:
     for name in "raw", *models:
         old.do(f"collection lab {name} --type register")
     owner.do("space join -", old.do("space invite lab")["ticket"])
-    old.do(f"access grant lab {owner.do('id')['id']} --role admin")
+    old.do(f"access grant lab {owner.do('id')['id']} admin")
     carry(old, owner)
     carry(owner, old)
     return owner
+
+
+def compact(checks: Checks, *devices: Device) -> None:
+    """Each administrator must hear from the other before it discards anything."""
+    discarded = dict.fromkeys(devices, 0)
+    for one, other in [devices, devices[::-1]] * 2:
+        discarded[one] += one.do("space compact lab")["changes"]
+        carry(one, other)
+    checks.that(all(discarded.values()), "both discard changes", list(discarded.values()))
 
 
 def right_clocks(checks: Checks, place: Place, old: Device) -> None:
@@ -44,9 +53,8 @@ def right_clocks(checks: Checks, place: Place, old: Device) -> None:
         carry(one, other)
     owner.load("last")
     wanted = [["raw", *(f"for-{name}" for name in "abcd"[count::-1])] for count in range(4)]
+    compact(checks, owner, old)
     for device in owner, old:
-        carry(owner, old)
-        checks.that(device.do("space compact lab")["changes"] > 0, "changes are discarded")
         checks.equal([device.inputs(model) for model in "abcd"], wanted, "the lineage")
     checks.equal(owner.do("lineage lab d --at with-d")["complete"], True, "it is complete")
 
@@ -71,7 +79,7 @@ def a_fast_clock(checks: Checks, place: Place, old: Device) -> None:
     owner.load("last")
     owner.do("tag lab v2")
     checks.equal(owner.inputs("model"), ["raw", "fast", "first"], "the log has the order")
-    owner.do("space compact lab")
+    compact(checks, owner, old)
     checks.equal([owner.inputs("model")[0], owner.do("lineage lab model --at v1")["complete"]],
                  ["raw?", False], "a guess is declared")
     checks.equal(sorted(owner.inputs("later")), ["fast", "first", "raw", "second"],

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A wrong clock changes no lineage after a compaction, on any node. With --keep, this build first
-writes the kept store of a lineage record with ranks."""
+"""Another device's wrong clock changes neither lineage, retention nor reads by time, before or after
+a compaction. With --keep, this build first writes the kept store of lineage records with ranks."""
 
 import glob
 import json
 import os
 import sys
 import tarfile
+import time
 from pathlib import Path
 from typing import Any
 
@@ -172,6 +173,45 @@ def untagged_in_a_snapshot(checks: Checks, place: Place) -> None:
                  ["raw?", False], "its tag does not make the guess a fact")
 
 
+def reads_by_time(checks: Checks, place: Place) -> None:
+    owner, guest = found(place)
+    hasty, start = Device(place, "hasty"), int(time.time())
+    reader = Device(place, "reader")  # No commit of its own dates the future-dated one.
+    for device in hasty, reader:
+        device.join(owner)
+    hasty.clock = "+1y"
+    version = hasty.load("fast")
+    hasty.sync()
+    for day in 1, 3, 5:
+        owner.clock = guest.clock = f"+{day}d"
+        guest.sync()
+        guest.load(f"day{day}")
+        hand_over(guest, owner)
+    owner.clock = reader.clock = "+6d"
+    reader.sync()
+
+    def at(day: int) -> str:
+        return f"--at time:{(start + day * 86400) * 1000}"
+
+    def read(day: int, device: Device = owner) -> object:
+        answer = device.run(f"get lab raw latest {at(day)}")
+        return answer.one().get("value") or answer.error().get("name")
+
+    checks.equal([read(2, reader), read(4, reader)], ["day1", "day3"],
+                 "a future-dated commit hides no others")
+    before = owner.inputs(f"raw {at(4)}")
+    checks.equal(before, ["day3", "day1", "fast"], "nor their lineage")
+    owner.do("tag lab v1")
+    owner.do("space compact lab --keep 4d")
+    checks.equal([read(2), read(4), owner.run("get lab raw latest --at " + version).code],
+                 ["day1", "day3", 5], "it neither stops the retention nor ends all history")
+    owner.do("space compact lab")
+    kept_from = owner.do("lineage lab raw")["compacted_ms"] / 1000 - start
+    checks.equal([read(4), kept_from // 86400], ["MESHSYNC_E_FORGOTTEN", 6],
+                 "history begins at the compaction, not in a year")
+    checks.equal(owner.inputs(f"raw {at(4)}"), before, "a time has the same lineage")
+
+
 def keep() -> None:
     with Place("lineage") as place, tarfile.open(KEPT, "w:xz") as archive:
         owner, _, tokens = pipeline(place)
@@ -193,7 +233,7 @@ def kept(checks: Checks, place: Place) -> None:
 def test(checks: Checks) -> None:
     if "--keep" in sys.argv:
         keep()
-    for case in compacted_lineage, untagged_in_a_snapshot, kept:
+    for case in compacted_lineage, untagged_in_a_snapshot, reads_by_time, kept:
         with Place("clocks") as place:
             case(checks, place)
 

@@ -136,6 +136,26 @@ static meshsync_status compact_leaves(struct msy_compact_step *at)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
+/* Raises the watermark's timestamp to that of its change. A future-dated change would make all times
+ * before its own unreadable. It counts as written before the last change of this run, or else now. */
+static meshsync_status compact_raise_time(struct msy_compact_step *at)
+{
+    const struct msy_replica *replica = at->replica;
+    uint64_t hlc = at->own->change.header.hlc;
+    meshsync_status status = MESHSYNC_OK;
+    if (hlc > replica->hlc.last) {
+        struct msy_record record;
+        uint64_t lsn = at->end - 1;
+        status = msy_history_record_until(replica->txn, &lsn, &record);
+        status = status == MESHSYNC_OK ? msy_control_timestamp(replica->txn, lsn, &hlc) : status;
+        hlc = hlc <= replica->hlc.last ? hlc : msy_hlc_make(replica->now_ms, 0);
+    }
+    if (status == MESHSYNC_OK && hlc > at->watermark.hlc) {
+        at->watermark.hlc = hlc;
+    }
+    return status;
+}
+
 /* Moves the watermark past its change, unless the step ends within the change. */
 static meshsync_status compact_pass(struct msy_compact_step *at)
 {
@@ -153,10 +173,8 @@ static meshsync_status compact_pass(struct msy_compact_step *at)
     }
     /* The first dead mark already makes the version before this change unreadable. */
     at->watermark.past = at->watermark.past > lsn ? at->watermark.past : lsn + 1;
-    if (own->change.header.hlc > at->watermark.hlc) {
-        at->watermark.hlc = own->change.header.hlc;
-    }
-    status = sealed ? msy_compact_mark(at, true) : MESHSYNC_OK;
+    status = compact_raise_time(at);
+    status = status == MESHSYNC_OK && sealed ? msy_compact_mark(at, true) : status;
     if (status != MESHSYNC_OK || (sealed && own->slice.next < own->change.ops_count)) {
         return status;
     }

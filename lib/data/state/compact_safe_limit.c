@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "leaf/control.h"
 #include "log/log.h"
+#include "state/future_dated.h"
 #include "state/snapshot_limit.h"
 
 enum { LIMIT_HLC_COUNTER_BITS = 16 };
@@ -52,14 +53,20 @@ static meshsync_status limit_timestamp(struct msy_store_txn *txn, uint64_t lsn,
 }
 
 /* Finds the first change in [first, until) whose timestamp is later than ms. Searches all spaces
- * and ignores stubs. */
+ * and ignores stubs. A future-dated change is old once an old one follows it. Otherwise one fast
+ * clock would stop the compaction on every node until its time had come. */
 static meshsync_status limit_find_later(struct msy_store_txn *txn, uint64_t first, uint64_t until,
                                         uint64_t ms, struct limit_found *found)
 {
     uint8_t from[8];
     struct msy_store_each row = {
         .txn = txn, .table = MSY_TABLE_LOG, .from = msy_key_log(from, first), .releases = true};
+    uint64_t present = 0;
+    const meshsync_status status = msy_future_begins(txn, &present);
     *found = (struct limit_found){0};
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     while (msy_store_each(&row)) {
         struct msy_record record;
         struct limit_found one = {0};
@@ -70,8 +77,10 @@ static meshsync_status limit_find_later(struct msy_store_txn *txn, uint64_t firs
             row.status = limit_timestamp(txn, one.lsn, &record, &one.ms);
         }
         if (row.status == MESHSYNC_OK && one.ms > ms) {
-            *found = one;
-            row.status = MESHSYNC_E_END;
+            *found = found->lsn != 0 ? *found : one;
+            row.status = one.ms > present >> LIMIT_HLC_COUNTER_BITS ? MESHSYNC_OK : MESHSYNC_E_END;
+        } else if (row.status == MESHSYNC_OK && one.ms != 0) {
+            *found = (struct limit_found){0};
         }
     }
     return row.status == MESHSYNC_E_END ? MESHSYNC_OK : row.status;

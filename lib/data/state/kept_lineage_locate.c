@@ -4,6 +4,7 @@
 
 #include "base/dynamic_array.h"
 #include "clock/hlc.h"
+#include "state/future_dated.h"
 #include "state/state.h"
 
 static void spot_raise(uint64_t *position, uint64_t to)
@@ -124,22 +125,28 @@ static meshsync_status spot_token(const struct msy_kept *kept, const char *versi
 
 /* `lsn` is where the log places the time, or 0 if that part is compacted. This then searches as the
  * log does: back to the node's last own change up to that time. */
-static void spot_time(const struct msy_kept *kept, uint64_t ms, uint64_t lsn,
-                      meshsync_version_position *at)
+static meshsync_status spot_time(const struct msy_kept *kept, uint64_t ms, uint64_t lsn,
+                                 meshsync_version_position *at)
 {
     const struct msy_kept_commit *commits = (void *)kept->commits.data;
     const size_t *order = (void *)kept->order.data;
     size_t count = kept->order.len / sizeof *order;
+    uint64_t present = 0;
+    bool has_early = false;
+    const meshsync_status status = msy_future_begins(kept->txn, &present);
     for (size_t i = count; i > 0; i--) {
         const struct msy_kept_commit *commit = &commits[order[i - 1]];
         if (lsn != 0 ? commit->lsn > lsn : msy_hlc_ms(commit->hlc) > ms) {
-            count = i - 1;
+            count = has_early && commit->hlc > present ? count : i - 1;
         } else if (lsn != 0 || commit->is_local) {
             break;
+        } else {
+            has_early = true;
         }
     }
     at->first = count > 0 ? commits[order[count - 1]].position : 0;
     at->old_changes = count > 0 && commits[order[count - 1]].is_guessed;
+    return status;
 }
 
 meshsync_status msy_kept_locate(struct msy_kept *kept, const char *version,
@@ -156,8 +163,9 @@ meshsync_status msy_kept_locate(struct msy_kept *kept, const char *version,
         const bool is_in_log = status == MESHSYNC_OK && kept->use == MSY_KEPT_QUERY &&
                                in_log.at.first + 1 >= kept->past;
         /* The records reach back before this node joined. */
-        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-        spot_time(kept, ms, is_in_log ? in_log.at.first : 0, &location->at);
+        if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+            status = spot_time(kept, ms, is_in_log ? in_log.at.first : 0, &location->at);
+        }
     } else if (status == MESHSYNC_OK) {
         status = is_tag ? spot_tag(kept, version, in_log.at.named, location)
                         : spot_token(kept, version, in_log.at.last, location);

@@ -11,6 +11,7 @@
 #include "leaf/control.h"
 #include "log/log.h"
 #include "secure/crypto.h"
+#include "state/future_dated.h"
 #include "state/history_available.h"
 #include "state/version_name.h"
 
@@ -97,7 +98,8 @@ static meshsync_status resolve_clamp_to_watermarks(struct msy_store_txn *txn, ui
  * Finds the LSN that corresponds to time `ms`, searching backwards from the end of the log. A
  * change with a timestamp after `ms` must also have arrived after `ms`. A remote change with an
  * earlier timestamp may still have arrived after `ms`. The search therefore stops only at a local
- * change with an earlier timestamp, or at compacted history.
+ * change with an earlier timestamp, or at compacted history. A future-dated change counts as early
+ * if an early one follows it, so that it does not hide the changes of other devices.
  */
 static meshsync_status resolve_time(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
                                     uint64_t *lsn)
@@ -105,8 +107,11 @@ static meshsync_status resolve_time(struct msy_store_txn *txn, uint32_t space, u
     struct msy_change_header header;
     struct msy_watermark watermark;
     uint64_t last = 0;
+    uint64_t present = 0;
+    bool has_early = false;
     meshsync_status status = msy_history_last_lsn(txn, &last);
     *lsn = last;
+    status = status == MESHSYNC_OK ? msy_future_begins(txn, &present) : status;
     if (status == MESHSYNC_OK) {
         status = msy_watermarks_read(txn, space, MSY_WATERMARKS_LOWEST, &watermark);
     }
@@ -129,9 +134,11 @@ static meshsync_status resolve_time(struct msy_store_txn *txn, uint32_t space, u
             status = msy_store_suspect(txn, last, MESHSYNC_E_STORE_CORRUPT);
         }
         if (status == MESHSYNC_OK && header.hlc >> HLC_COUNTER_BITS > ms) {
-            *lsn = last - 1;
+            *lsn = has_early && header.hlc > present ? *lsn : last - 1;
         } else if (status == MESHSYNC_OK && (record.flags & MSY_RECORD_LOCAL) != 0) {
             break;
+        } else {
+            has_early = true;
         }
     }
     return status == MESHSYNC_OK ? resolve_clamp_to_watermarks(txn, space, ms, last, lsn) : status;
