@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Another device's wrong clock changes neither lineage, retention nor reads by time, before or after
-a compaction. With --keep, this build first writes the kept store of lineage records with ranks."""
+"""Another device's wrong clock changes neither lineage, retention nor reads by time. With --keep,
+this build first writes the kept store of lineage records with ranks."""
 
 import glob
 import json
@@ -45,7 +45,7 @@ class Device:
     def sync(self) -> None:
         self.do("storage sync lab")
 
-    def join(self, founder: "Device") -> None:
+    def join(self, founder: Device) -> None:
         ticket = founder.do("space invite lab --role member")["ticket"]
         founder.sync()
         self.do("space join -", ticket)
