@@ -136,8 +136,8 @@ static meshsync_status compact_leaves(struct msy_compact_step *at)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Raises the watermark's timestamp to that of its change. A future-dated change would make all times
- * before its own unreadable. It counts as written before the last change of this run, or else now. */
+/* Raises the watermark's timestamp to that of its change. A future-dated change would make all
+ * times before its own unreadable, so it takes the time of this run's last change, or else now. */
 static meshsync_status compact_raise_time(struct msy_compact_step *at)
 {
     const struct msy_replica *replica = at->replica;

@@ -4,7 +4,7 @@
 #ifndef MSY_STATE_FUTURE_DATED_H
 #define MSY_STATE_FUTURE_DATED_H
 
-#include "log/schema.h"
+#include "log/log.h"
 
 /* Gets this node's hybrid logical clock. A stored change with a later timestamp is future-dated. */
 static inline meshsync_status msy_future_begins(struct msy_store_txn *txn, uint64_t *hlc)
