@@ -82,11 +82,15 @@ class Bench:
         shutil.copy(self.data.with_suffix(".mesh"), copy.parent)
         return copy
 
-    def job(self, what: str, key: str, data: Path | None = None) -> None:
+    def job(self, what: str, key: str, data: Path | None = None, *words: str,
+            bucket: Amazon | None = None) -> None:
+        """Pulls the pin of `data`, unless `words` are another command that gets the same files."""
         home, data = self.folder / "job", data or self.data
         home.mkdir()
-        shutil.copy(data.with_suffix(".mesh"), home)
-        show(what, self.measure(self.copy_storage(), "job", "pull", MESHNODE_KEY=key))
+        if not words:
+            shutil.copy(data.with_suffix(".mesh"), home)
+        show(what, self.measure(bucket or self.copy_storage(), "job", *words or ["pull"],
+                                MESHNODE_KEY=key))
         for path in data.iterdir():
             assert (home / "data" / path.name).read_bytes() == path.read_bytes(), path
         shutil.rmtree(home)
@@ -96,23 +100,27 @@ class Bench:
         choose, kept = random.Random(1).randrange, {}
         for version in range(2, max(versions) + 1):
             self.edit(choose(self.files))
-            self.run("owner", "push", "data")
+            self.run("owner", "push", "data", *["--tag", "old"] * (version == 10))
             if version in versions:
                 self.job(f"Job at version {version:,}", key)
-            if max(versions) - version in (10, 100):
+            if version in (10, *(max(versions) - back for back in (10, 100, 500))):
                 kept[version] = self.keep(f"version-{version}")
         for version, data in kept.items():
             self.job(f"Job for version {version:,} of {max(versions):,}", key, data)
-        self.run("owner", "prune", "data", "--keep", "10", "--yes", "--grace", "0")
-        self.job("Job after a prune to 10 versions", key)
+        self.job("Clone", key, self.data, "clone", key)
+        self.job("Clone at the tag of version 10", key, kept[10], "clone", key, "--at", "old")
+        bucket = self.small_push()
+        self.measure(bucket, "owner", "prune", "data", "--keep", "10", "--yes", "--grace", "0")
+        self.job("Job after a prune to 10 versions", key, bucket=bucket)
 
-    def small_push(self) -> None:
+    def small_push(self) -> Amazon:
         bucket, pushes = self.copy_storage(), []
         for number in range(9):  # One reads the storage at its new URL, and a later one merges.
             self.edit(number)
             pushes.append(self.measure(bucket, "owner", "push", "data"))
         show(f"Largest push of one file among {self.files:,}",
              max(pushes[1:], key=lambda answers: sum(size for _, size in answers)))
+        return bucket
 
 
 def main() -> None:
@@ -126,7 +134,8 @@ def main() -> None:
         bench = Bench(Path(folder), proxy, options.files)
         if options.versions:
             bench.ageing(options.versions)
-        bench.small_push()
+        else:
+            bench.small_push()
 
 
 if __name__ == "__main__":

@@ -68,12 +68,29 @@ class Team:
         self.checks.that(answer.code != 0 and cause in answer.err and not self.job.tree("d"),
                          what, answer)
 
-    def compare(self, what: str, version: int = -1) -> None:
+    def outcome(self, version: int, words: tuple[str, ...]) -> object:
+        if words[:1] == ("clone",):
+            shutil.rmtree(self.job.home)
+            self.job.home.mkdir()
+            self.bucket.requests.clear()
+            answer = self.job.run(*words, "--json")
+        else:
+            answer = self.run(version, *words, "--json")
+        pins = [pin.read_text() for pin in self.job.home.glob("*.mesh")]
+        return answer.code, answer.out, answer.err, pins, self.job.tree("d")
+
+    def compare(self, what: str, version: int, *words: str, reads: set[str] | None = None) -> None:
+        """Runs a pull or a clone with the summary, and then without it."""
         [root] = self.bucket.names(ROOTS)
-        short, kept = self.run(version, "--json"), self.bucket.objects.pop(root)
-        long = self.run(version, "--json")
-        self.checks.equal((short.out, short.err), (long.out, long.err), what)
+        short = self.outcome(version, words)
+        if reads is not None:
+            self.checks.equal(self.read(), reads, f"{what}: the downloads")
+        kept = self.bucket.objects.pop(root)
+        self.checks.equal(short, self.outcome(version, words), what)
         self.bucket.objects[root] = kept
+
+    def id(self, version: int) -> str:
+        return "push-" + self.versions[version][0].split("push-")[1][:16]
 
     def summary(self) -> set[str]:
         return {*self.bucket.names(ROOTS), *self.bucket.names(PIECES)}
@@ -81,7 +98,7 @@ class Team:
 
 def answers(checks: Checks, team: Team) -> None:
     team.pull("the latest version", set())
-    team.pull("an earlier one, in the same copy", {"index"}, 1, is_new=False)
+    team.pull("an earlier one, in the same copy", set(), 1, is_new=False)
     team.job.write("d/inline", "edited")
     answer = team.run(-1, is_new=False)
     checks.that(answer.code != 0 and team.job.text("d/inline") == "edited", "an edit", answer)
@@ -94,6 +111,53 @@ def answers(checks: Checks, team: Team) -> None:
     team.bucket.requests.clear()
     team.ada.must("push", "d")
     checks.equal(team.bucket.traffic("PUT", PIECES)[0], 0, "a push without changes adds no piece")
+
+
+def names(_: Checks, team: Team) -> None:
+    ada, log = team.ada, {"log", "index"}
+    team.compare("a clone", -1, "clone", team.key, reads=set())
+    team.compare("a clone at a tag", -1, "clone", team.key, "d", "--at", "first", reads=set())
+    team.compare("a clone into no directory", -1, "clone", team.key, "/dev/null/d")
+    for name in "main", team.id(2):
+        team.compare(f"--at {name}", 1, "--at", name, reads=set())
+    team.compare("the start of an id", 1, "--at", team.id(2)[:12], reads=log)
+    team.compare("an unknown name", 1, "--at", "second", reads={"log"})
+    ada.must("tag", "d", "prod", "--as", "first")
+    ada.must("tag", "d", "main", "--as", team.id(-3))
+    ada.must("storage", "sync", "d")
+    team.compare("an alias", -1, "--at", "prod", reads=set())
+    team.compare("a moved main", -1, "--at", "main", reads=set())
+    team.compare("a version that derives from main", -1, reads=set())
+    for name in "prod", "first":
+        ada.must("tag", "d", name, "--delete")
+    ada.must("tag", "d", "main", "--as", team.id(-1))
+    ada.must("storage", "sync", "d")
+    team.compare("a deleted tag", -1, "--at", "first", reads={"log"})
+    team.compare("its version", 1, reads=set())
+
+
+def old_versions(checks: Checks, team: Team) -> None:
+    """They fill more than one chapter, and their packs have been merged."""
+    for number in range(280):
+        team.ada.write(f"d/wide/{number}", os.urandom(1000))
+    team.push()
+    for number in range(40, 280):
+        (team.ada.home / f"d/wide/{number}").unlink()
+    team.push()
+    wide = len(team.versions) - 1
+    shutil.rmtree(team.ada.home / "d/wide")
+    while len(team.versions) < 36:
+        team.push()
+    team.pull("a version that needs the catalog of a pack", set(), wide)
+    for version in 0, 20, 2:
+        team.pull(f"version {version} of 36", set(), version)
+    for index, what in (0, "chapter"), (-1, "piece"):
+        names = [name for _, name, _ in team.bucket.requests if name.startswith(PIECES)]
+        del team.bucket.objects[names[index]]
+        team.pull(f"with a lost {what}", {"log", "index"}, 2)
+        team.push()
+        team.pull(f"a push writes the {what} again", set(), 2)
+    checks.that(len(team.bucket.names(PIECES)) < len(team.versions) + 8, "nothing is left over")
 
 
 def damage(checks: Checks, team: Team) -> None:
@@ -151,13 +215,17 @@ def access(_: Checks, team: Team) -> None:
     before = dict(team.bucket.objects)
     team.push(who=ben)
     team.pull("a member's version", set())
+    team.compare("a name that only a member has signed", 1, "--at", "main", reads={"log", "index"})
     cy.must("pull", "d", "--at", "main")
     team.push(who=cy)
     after, team.bucket.objects = team.bucket.objects, before  # The revoker sees neither version.
     ada.must("access", "revoke", "d", ben.must("id").out.split()[0])
     for name in team.summary():
         del team.bucket.objects[name]
-    team.bucket.objects |= after
+    revoked = team.bucket.objects
+    team.bucket.objects = after | {name: revoked[name] for name in team.bucket.names("keys/")}
+    team.pull("a root that fits the log, from a device without the new key", {"log", "index"})
+    team.bucket.objects = revoked | after
     team.refuse("an excluded version, with the summary that has it", "is not in the storage", -2)
     team.push("--force")
     team.refuse("an excluded version", "is not in the storage", -3)
@@ -183,7 +251,7 @@ def prune(checks: Checks, team: Team) -> None:
     team.ada.must("prune", "d", "--keep", "1", "--yes")  # The packs stay for the grace period.
     checks.that(len(team.bucket.names(PIECES)) < before, "a prune deletes pieces")
     team.refuse("a pruned version", "was pruned", -2)
-    team.pull("a tag", {"index"}, -3)
+    team.pull("a tag", set(), -3)
     team.pull("the kept version", set())
 
 
@@ -197,7 +265,7 @@ def large_listing(checks: Checks, team: Team) -> None:
     team.bucket.requests.clear()
     team.push()
     uploads = team.bucket.traffic("PUT", PIECES)
-    team.pull("a listing in several pieces", {"index"})
+    team.pull("a listing in several pieces", set())
     pieces = team.bucket.traffic("GET", PIECES)
     checks.that(0 < uploads[1] < pieces[1] * 0.9, "a push shares one of them", (uploads, pieces))
 
@@ -211,15 +279,17 @@ def kept_storage(checks: Checks, place: Place) -> None:
         envelope.write_bytes(bytes(envelope.stat().st_size))
     job.env["MESHNODE_KEY"] = job.text("read-key")
     job.write("d.mesh", job.text("pin"))
-    answer = job.run("pull", "--storage", job.home / "storage")
-    checks.equal((answer.err if answer.code else "", job.tree("d")),
-                 ("", {"count": b"17", "text": b"kept " * 100}), "a kept summary")
+    for words, count in ((), b"17"), (("--at", "early"), b"3"):
+        answer = job.run("pull", *words, "--storage", job.home / "storage")
+        checks.equal((answer.err if answer.code else "", job.tree("d")),
+                     ("", {"count": count, "text": b"kept " * 100}), "a kept summary")
 
 
 def test(checks: Checks) -> None:
     with Place("summary") as place, Bucket(place) as bucket:
         team = Team(checks, bucket)
-        for case in answers, damage, interruptions, access, erasure, prune, large_listing:
+        for case in (answers, names, damage, interruptions, old_versions, access, erasure, prune,
+                     large_listing):
             case(checks, team)
         kept_storage(checks, place)
 

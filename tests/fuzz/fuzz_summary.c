@@ -1,28 +1,40 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzzes the root of a storage's summary, and its pieces of listings and of places. */
+/* Fuzzes the root of a storage's summary, its chapters, and the pieces of its listings. */
 #include "fuzz/kit.h"
 #include "secure/crypto.h"
 #include "workcopy/summary.h"
 
 static void check_root(meshsync_bytes input, struct msy_buf *out)
 {
-    static struct msy_wc_summary summary;
-    static struct msy_wc_version version;
-    if (msy_wc_summary_decode(input, &summary) != MESHSYNC_OK) {
+    static struct msy_wc_summary summary, again;
+    struct msy_summary_frame frame;
+    if (!msy_summary_frame_decode(input, &frame) ||
+        msy_wc_summary_decode(frame.head, frame.body, &summary) != MESHSYNC_OK) {
         return;
     }
-    kit_must(msy_wc_summary_encode(&summary, out) == MESHSYNC_OK && out->len <= input.len &&
-             memcmp(out->data, input.data, out->len) == 0 &&
-             (const uint8_t *)(summary.pieces + summary.pieces_count) == input.data + input.len);
-    for (uint32_t i = 0; i < summary.count; i++) {
-        struct msy_wc_ref ref = {.name = ""};
-        bool is_behind = false;
-        uint32_t index = 0;
-        memcpy(ref.name, summary.versions[i].data, MSY_WC_ID_BYTES - 1);
-        if (msy_wc_summary_find(&summary, &ref, &index, &version, &is_behind) == MESHSYNC_OK) {
-            kit_must(index <= i && strcmp(version.ref.name, ref.name) == 0);
+    kit_must(frame.proofs.data + frame.proofs.len == frame.signature &&
+             (const uint8_t *)(summary.chapters + summary.chapters_count) == frame.hashes.data);
+    kit_must(msy_wc_summary_encode(&summary, out) == MESHSYNC_OK &&
+             msy_wc_summary_decode(msy_buf_bytes(out), frame.body, &again) == MESHSYNC_OK &&
+             memcmp(&summary, &again, sizeof summary) == 0);
+}
+
+/* Returns the places of a chapter, or else the input. */
+static meshsync_bytes check_chapter(meshsync_bytes input)
+{
+    static struct msy_wc_version version;
+    struct msy_wc_chapter chapter;
+    if (msy_wc_chapter_decode(input, &chapter) != MESHSYNC_OK) {
+        return input;
+    }
+    kit_must((const uint8_t *)(chapter.catalogs + chapter.catalogs_count) + chapter.places.len ==
+             input.data + input.len);
+    for (uint32_t i = 0; i < chapter.count; i++) {
+        if (msy_wc_summary_version_decode(chapter.versions[i], &version) == MESHSYNC_OK) {
+            kit_must(msy_wc_is_id(msy_key_name(version.ref.name)) && version.author[0] != '\0');
         }
     }
+    return chapter.places;
 }
 
 static void check_entries(meshsync_bytes input, struct msy_alloc *alloc)
@@ -79,6 +91,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_root(input, &out);
     msy_buf_fini(&out);
     check_entries(input, &alloc);
-    check_places(input, &alloc);
+    check_places(check_chapter(input), &alloc);
     return 0;
 }

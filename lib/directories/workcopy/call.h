@@ -41,6 +41,7 @@ struct msy_wc_call {
     struct msy_key_node key;
     /* The command may set this first. See struct msy_key_request. */
     meshsync_status (*shortcut)(void *call, const char *url, meshsync_error *error);
+    void *shortcut_user;
     struct msy_wc_storage storage;
     char directory[PATH_MAX]; /* The node's folder, or "" for the node of a read key. */
     bool has_synced;          /* Another member, a relay or the storage has answered. */

@@ -12,6 +12,7 @@
 #include "workcopy/pull.h"
 #include "workcopy/report.h"
 #include "workcopy/session.h"
+#include "workcopy/summary.h"
 
 enum { CLONE_PINS_BYTES_MAX = 16 << 20 };
 
@@ -28,7 +29,9 @@ struct clone {
     struct msy_wc_pin pin;
     char path[PATH_MAX];
     char *learned;
-    bool has_joined; /* True if this call has made the node join. */
+    bool has_sought, has_opened; /* The search for a pin, and the opening of the path, are done. */
+    meshsync_error failure;      /* Of those steps. */
+    bool has_joined;             /* True if this call has made the node join. */
 };
 
 static bool clone_has_pin(struct clone *clone, const char *path, bool must_be_tracked)
@@ -143,31 +146,96 @@ static meshsync_status clone_join(struct clone *clone, const char *text)
     return status;
 }
 
-static meshsync_status clone_open_key(struct clone *clone, const char *text)
+/* Opens the path if the user or a pin names it. */
+static meshsync_status clone_open_known(struct clone *clone)
 {
-    struct msy_wc_call *call = clone->call;
-    meshsync_space_info info = {.size = sizeof info};
-    meshsync_status status = msy_wc_open_key(call, text, NULL);
-    status =
-        status == MESHSYNC_OK ? meshsync_space_get_info(call->space, &info, call->error) : status;
-    memcpy(clone->ticket.space, info.id, sizeof info.id);
+    if (clone->has_sought) {
+        return MESHSYNC_OK;
+    }
+    clone->has_sought = true;
+    const meshsync_status status = clone->path[0] == '\0' ? clone_find_pin(clone) : MESHSYNC_OK;
+    clone->has_opened = clone->path[0] != '\0';
+    clone_begin_pin(clone);
+    return status == MESHSYNC_OK && clone->has_opened ? clone_open_path(clone) : status;
+}
+
+/* Otherwise the path gets the name that the sharer gave it. */
+static meshsync_status clone_open_default(struct clone *clone, const char *name)
+{
+    const struct msy_wc_place *place = &clone->call->place;
+    if (clone->has_opened) {
+        return MESHSYNC_OK;
+    }
+    clone->has_opened = true;
+    (void)snprintf(clone->path, PATH_MAX, "%s" MSY_WC_PIN_SUFFIX, name);
+    const meshsync_status status = clone_open_path(clone);
+    if (status == MESHSYNC_E_BUSY) {
+        memcpy(clone->learned, place->pin_name, sizeof place->pin_name);
+    }
     return status;
+}
+
+/* A pin that came with a project selects the data for its code. An earlier clone's does not. */
+static const char *clone_target(const struct msy_wc_call *call)
+{
+    const bool follows_pin = call->pin_error.status != MESHSYNC_E_NOT_FOUND &&
+                             (call->record.state.base.name[0] == '\0' ||
+                              msy_git_tracks_path(call->place.parent, call->place.pin_name));
+    return call->options.at != NULL || follows_pin ? call->options.at : MSY_WC_MAIN;
 }
 
 static meshsync_status clone_pull(struct clone *clone)
 {
     struct msy_wc_call *call = clone->call;
-    /* A pin that came with a project selects the data for its code. An earlier clone's does not. */
-    const bool follows_pin = call->pin_error.status != MESHSYNC_E_NOT_FOUND &&
-                             (call->record.state.base.name[0] == '\0' ||
-                              msy_git_tracks_path(call->place.parent, call->place.pin_name));
-    if (call->options.at != NULL || follows_pin) {
-        return msy_wc_pull_to(call, &clone->manifest, call->options.at);
-    }
-    return strcmp(clone->manifest.format, MSY_WC_FORMAT) == 0
-               ? msy_wc_pull_to(call, &clone->manifest, MSY_WC_MAIN)
+    const char *at = clone_target(call);
+    return at == call->options.at || strcmp(clone->manifest.format, MSY_WC_FORMAT) == 0
+               ? msy_wc_pull_to(call, &clone->manifest, at)
                : msy_fail(call->error, MESHSYNC_E_INVALID,
                           "this ticket is for a live share; choose one of its tags with --at");
+}
+
+static meshsync_status clone_learn_space(struct clone *clone)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    const meshsync_status status =
+        meshsync_space_get_info(clone->call->space, &info, clone->call->error);
+    memcpy(clone->ticket.space, info.id, sizeof info.id);
+    return status;
+}
+
+static meshsync_status clone_use_summary(struct msy_wc_call *call, struct msy_wc_summarized *found)
+{
+    struct clone *clone = call->shortcut_user;
+    meshsync_status status = clone_learn_space(clone);
+    status = status == MESHSYNC_OK ? clone_open_known(clone) : status;
+    if (status == MESHSYNC_OK && found->is_vouched) {
+        status = clone_open_default(clone, found->manifest.name);
+    }
+    if (status != MESHSYNC_OK) { /* The log would not help, so this ends the opening of the key. */
+        clone->failure = *call->error;
+        clone->failure.status = status;
+        return MESHSYNC_OK;
+    }
+    return clone->has_opened ? msy_wc_pull_summarized(call, found, clone_target(call))
+                             : MESHSYNC_E_END;
+}
+
+static meshsync_status clone_shortcut(void *call, const char *url, meshsync_error *error)
+{
+    return msy_wc_pull_shortcut(call, url, clone_use_summary, error);
+}
+
+static meshsync_status clone_open_key(struct clone *clone, const char *text)
+{
+    struct msy_wc_call *call = clone->call;
+    call->shortcut = clone_shortcut;
+    call->shortcut_user = clone;
+    const meshsync_status status = msy_wc_open_key(call, text, NULL);
+    if (clone->failure.status != MESHSYNC_OK) {
+        *call->error = clone->failure;
+        return clone->failure.status;
+    }
+    return status == MESHSYNC_OK ? clone_learn_space(clone) : status;
 }
 
 /* True if the path or the version was refused before anything was written. With a pin, the path
@@ -189,22 +257,16 @@ static meshsync_status clone_work(struct clone *clone, const char *text)
     meshsync_status status =
         is_key ? clone_open_key(clone, text)
                : msy_ticket_decode(text, strlen(text), &clone->ticket, call->error);
-    status = status == MESHSYNC_OK && clone->path[0] == '\0' ? clone_find_pin(clone) : status;
-    const bool has_path = clone->path[0] != '\0';
-    clone_begin_pin(clone);
-    status = status == MESHSYNC_OK && has_path ? clone_open_path(clone) : status;
+    if (call->key.took_shortcut) {
+        return status;
+    }
+    status = status == MESHSYNC_OK ? clone_open_known(clone) : status;
     if (status == MESHSYNC_OK && !is_key) {
         status = msy_wc_open_node(call, MSY_WC_WRITES | MSY_WC_CREATES);
         status = status == MESHSYNC_OK ? clone_join(clone, text) : status;
     }
     status = status == MESHSYNC_OK ? msy_wc_pull_begin(call, &clone->manifest) : status;
-    if (status == MESHSYNC_OK && !has_path) {
-        (void)snprintf(clone->path, PATH_MAX, "%s" MSY_WC_PIN_SUFFIX, clone->manifest.name);
-        status = clone_open_path(clone);
-        if (status == MESHSYNC_E_BUSY) {
-            memcpy(clone->learned, call->place.pin_name, sizeof call->place.pin_name);
-        }
-    }
+    status = status == MESHSYNC_OK ? clone_open_default(clone, clone->manifest.name) : status;
     return status == MESHSYNC_OK ? clone_pull(clone) : status;
 }
 

@@ -149,7 +149,7 @@ static meshsync_status key_connect(const struct msy_key_request *request,
                                    struct msy_key_node *opened, meshsync_error *error)
 {
     const struct msy_ticket *key = &opened->folder->key;
-    if (key->addresses_count == 0 && request->peers_count == 0 && !key->has_mailbox) {
+    if (!opened->has_peers) {
         return opened->has_read_storage
                    ? MESHSYNC_OK
                    : msy_fail(
@@ -358,6 +358,8 @@ static meshsync_status key_try(const struct msy_key_request *request, uint32_t i
     if (own->path[0] == '\0') {
         msy_text_escape(own->key.name, own->path, sizeof own->path);
     }
+    out->has_peers =
+        own->key.addresses_count > 0 || own->key.has_mailbox || request->peers_count > 0;
     status = status == MESHSYNC_OK ? key_create_node(request, out, error) : status;
     status = status == MESHSYNC_OK ? key_sync(request, out, error) : status;
     if (status != MESHSYNC_OK) {

@@ -32,6 +32,7 @@ struct msy_key_node {
     meshsync_node *node; /* Public handles. */
     meshsync_space *space;
     struct msy_key_folder *folder;
+    bool has_peers; /* The key or the request has an address or a relay. */
     bool is_started, has_read_storage, took_shortcut;
     meshsync_error storage_problem;
 };

@@ -67,6 +67,12 @@ bool msy_wc_manifest_parse(meshsync_bytes text, struct msy_wc_manifest *manifest
     return true;
 }
 
+void msy_wc_manifest_make(const char *name, struct msy_wc_manifest *manifest)
+{
+    *manifest = (struct msy_wc_manifest){.format = MSY_WC_FORMAT, .collection = MSY_WC_FILES};
+    manifest_safe_name(name, false, manifest->name, sizeof manifest->name);
+}
+
 meshsync_status msy_wc_manifest_read(struct msy_wc_call *call, struct msy_wc_manifest *manifest)
 {
     const meshsync_bytes key = msy_key_name(MANIFEST_KEY);

@@ -16,6 +16,8 @@ struct msy_wc_manifest {
 
 /* Returns false if the text is no manifest. */
 bool msy_wc_manifest_parse(meshsync_bytes text, struct msy_wc_manifest *manifest);
+/* Fills in that of a pushed path. */
+void msy_wc_manifest_make(const char *name, struct msy_wc_manifest *manifest);
 /* Returns E_NOT_FOUND if the space has none, or none has arrived yet. */
 meshsync_status msy_wc_manifest_read(struct msy_wc_call *call, struct msy_wc_manifest *manifest);
 /* Creates the collections and the manifest, unless they exist. */

@@ -202,7 +202,7 @@ static meshsync_status pull_choose(struct pull *pull, const char *at)
 {
     struct msy_wc_call *call = pull->call;
     const bool is_main = at != NULL && strcmp(at, MSY_WC_MAIN) == 0;
-    if (at != NULL && !msy_wc_is_id(msy_key_name(at)) &&
+    if (at != NULL && !msy_wc_is_id(msy_key_name(at)) && pull->goal.summarized == NULL &&
         pull_check_latest(call, at) != MESHSYNC_OK) {
         msy_wc_note(
             call, "--offline looks for \"%.100s\" among the versions that this machine knows", at);
@@ -258,7 +258,9 @@ static meshsync_status pull_run(struct msy_wc_call *call, const struct msy_wc_ma
         return msy_wc_no_memory(call);
     }
     pull->call = call;
-    if (call->pin_error.status == MESHSYNC_E_NOT_FOUND) {
+    if (call->pin_error.status == MESHSYNC_E_NOT_FOUND && summarized != NULL) {
+        (void)msy_wc_pin_set_storage(&call->pin, summarized->summary.url);
+    } else if (call->pin_error.status == MESHSYNC_E_NOT_FOUND) {
         msy_wc_storage_pin(call);
     }
     pull->goal = (struct msy_wc_goal){
@@ -272,7 +274,7 @@ static meshsync_status pull_run(struct msy_wc_call *call, const struct msy_wc_ma
         memcpy(pull->only, call->record.state.only, sizeof pull->only);
     }
     if (summarized != NULL) {
-        pull->heads = summarized->heads;
+        pull->heads = summarized->summary.heads;
     } else if (status == MESHSYNC_OK && strcmp(manifest->format, MSY_WC_FORMAT) == 0) {
         status = msy_wc_heads_get(call, &pull->heads);
     }
@@ -290,17 +292,34 @@ meshsync_status msy_wc_pull_to(struct msy_wc_call *call, const struct msy_wc_man
     return pull_run(call, manifest, at, NULL);
 }
 
-/* Only the log can explain a failure, so the pull is then repeated with it, and reported again. */
-static meshsync_status pull_summarized(struct msy_wc_call *call, struct msy_wc_summarized *found)
+/* True if the pull needs to know no more of the history than one version and the base. A peer may
+ * know a later meaning of a name than the storage does. */
+static bool pull_is_plain(const struct msy_wc_call *call, const char *at)
 {
-    static const struct msy_wc_manifest manifest = {.format = MSY_WC_FORMAT,
-                                                    .collection = MSY_WC_FILES};
+    const struct msy_wc_state *state = &call->record.state;
+    return (at != NULL ? !call->key.has_peers || msy_wc_is_id(msy_key_name(at))
+                       : call->pin_error.status == MESHSYNC_OK &&
+                             msy_wc_is_id(msy_key_name(call->pin.version.name))) &&
+           !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE) && state->pushing.name[0] == '\0' &&
+           (state->base.name[0] == '\0' ||
+            memcmp(state->space, call->pin.space, sizeof state->space) == 0);
+}
+
+meshsync_status msy_wc_pull_summarized(struct msy_wc_call *call, struct msy_wc_summarized *found,
+                                       const char *at)
+{
     meshsync_workcopy_report *report = call->report;
     const size_t notes = report->notes_count;
-    const meshsync_status status = pull_run(call, &manifest, NULL, found);
+    meshsync_status status =
+        pull_is_plain(call, at) ? msy_wc_summarized_read(call, at, found) : MESHSYNC_E_END;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = pull_run(call, &found->manifest, at, found);
     if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
         return status;
     }
+    /* Only the log can explain a failure, so the pull is repeated with it, and reported again. */
     report->notes_count = notes;
     report->files_count = 0;
     report->added = report->modified = report->removed = report->bytes = 0;
@@ -308,17 +327,17 @@ static meshsync_status pull_summarized(struct msy_wc_call *call, struct msy_wc_s
     return MESHSYNC_E_END;
 }
 
-static meshsync_status pull_shortcut(void *user, const char *url, meshsync_error *error)
+meshsync_status msy_wc_pull_shortcut(struct msy_wc_call *call, const char *url,
+                                     msy_wc_summarized_fn use, meshsync_error *error)
 {
-    struct msy_wc_call *call = user;
     struct msy_wc_summarized *found = msy_new(call->alloc, sizeof *found);
     if (found == NULL) {
         return MESHSYNC_E_END;
     }
     call->node = call->key.node;
     call->space = call->key.space;
-    meshsync_status status = msy_wc_summarized_read(call, url, found);
-    status = status == MESHSYNC_OK ? pull_summarized(call, found) : status;
+    meshsync_status status = msy_wc_summarized_open(call, url, found);
+    status = status == MESHSYNC_OK ? use(call, found) : status;
     msy_wc_summarized_fini(found);
     msy_free(call->alloc, found, sizeof *found);
     call->node = NULL;
@@ -329,15 +348,17 @@ static meshsync_status pull_shortcut(void *user, const char *url, meshsync_error
     return status;
 }
 
-/* True if the pull needs to know no more of the history than the pinned version and the base. */
-static bool pull_is_plain(const struct msy_wc_call *call)
+static meshsync_status pull_use_summary(struct msy_wc_call *call, struct msy_wc_summarized *found)
 {
-    const struct msy_wc_state *state = &call->record.state;
-    return call->options.at == NULL && call->pin_error.status == MESHSYNC_OK &&
-           msy_wc_is_id(msy_key_name(call->pin.version.name)) &&
-           !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE) && state->pushing.name[0] == '\0' &&
-           (state->base.name[0] == '\0' ||
-            memcmp(state->space, call->pin.space, sizeof state->space) == 0);
+    return msy_wc_pull_summarized(call, found, call->options.at);
+}
+
+static meshsync_status pull_shortcut(void *user, const char *url, meshsync_error *error)
+{
+    struct msy_wc_call *call = user;
+    return pull_is_plain(call, call->options.at)
+               ? msy_wc_pull_shortcut(call, url, pull_use_summary, error)
+               : MESHSYNC_E_END;
 }
 
 /* A mistyped path must not get a record. */
@@ -375,7 +396,7 @@ static meshsync_status pull_path(struct msy_wc_call *call, const void *path)
         memcpy(call->pin.space, state->space, sizeof state->space);
         call->pin.version = state->pulling; /* An interrupted clone has written no pin yet. */
     }
-    call->shortcut = status == MESHSYNC_OK && pull_is_plain(call) ? pull_shortcut : NULL;
+    call->shortcut = pull_shortcut;
     status =
         status == MESHSYNC_OK ? msy_wc_open_space(call, MSY_WC_WRITES | MSY_WC_USES_KEY) : status;
     if (call->key.took_shortcut) {

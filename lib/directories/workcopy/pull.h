@@ -18,4 +18,15 @@ meshsync_status msy_wc_pull_begin(struct msy_wc_call *call, struct msy_wc_manife
 meshsync_status msy_wc_pull_to(struct msy_wc_call *call, const struct msy_wc_manifest *manifest,
                                const char *at);
 
+/* The `shortcut` of a read key. It opens the storage's summary for `use`, which like this function
+ * returns E_END if the command must go on with the log. */
+struct msy_wc_summarized;
+typedef meshsync_status (*msy_wc_summarized_fn)(struct msy_wc_call *call,
+                                                struct msy_wc_summarized *found);
+meshsync_status msy_wc_pull_shortcut(struct msy_wc_call *call, const char *url,
+                                     msy_wc_summarized_fn use, meshsync_error *error);
+/* Like msy_wc_pull_to(), for such a function. */
+meshsync_status msy_wc_pull_summarized(struct msy_wc_call *call, struct msy_wc_summarized *found,
+                                       const char *at);
+
 #endif

@@ -153,7 +153,7 @@ meshsync_status msy_wc_storage_announce(struct msy_wc_call *call)
         msy_wc_note(call, "%s", lack.message);
     }
     if (status == MESHSYNC_OK && call->storage.session->sent > 0) {
-        status = msy_wc_summary_renew(call, NULL);
+        status = msy_wc_summary_renew(call, NULL, false);
     }
     if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
         return status;
@@ -578,7 +578,7 @@ meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
     }
     if (status == MESHSYNC_OK) {
         storage_note_guests(call);
-        status = msy_wc_summary_renew(call, delivery->version->ref.name);
+        status = msy_wc_summary_renew(call, delivery->version->ref.name, false);
     }
     return status;
 }
@@ -629,7 +629,7 @@ meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
         status == MESHSYNC_OK ? msy_packs_prune(call->storage.packs, &pruning, &pruned) : status;
     call->report->bytes += pruned.freed_bytes;
     status = status == MESHSYNC_OK ? storage_compact(call) : status;
-    status = status == MESHSYNC_OK ? msy_wc_summary_renew(call, NULL) : status;
+    status = status == MESHSYNC_OK ? msy_wc_summary_renew(call, NULL, true) : status;
     if (status == MESHSYNC_OK && pruned.wait_ms > 0) {
         msy_wc_note(call,
                     "unused files stay in the storage, because a network file system may not list "

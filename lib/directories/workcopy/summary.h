@@ -1,51 +1,80 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The summary of a storage's log: the recent versions and their listings, from which a job pulls
- * without the log (docs/internals/summary.md). It is a cache, so no failure to use or write it
- * fails a call. Any holder of a storage key can forge it, so only the pin vouches for its files. */
+/* The summary of a storage's log: the versions, their names and their listings, from which a job
+ * pulls without the log (docs/internals/summary.md). It is a cache, so no failure to use or write
+ * it fails a call. A job relies on it only as far as a pin or the founder vouches for the files. */
 #ifndef MSY_WORKCOPY_SUMMARY_H
 #define MSY_WORKCOPY_SUMMARY_H
 
 #include "storage/log_summary.h"
+#include "workcopy/manifest.h"
 #include "workcopy/versions.h"
 
-enum {
-    MSY_WC_SUMMARY_VERSIONS_MAX = 63, /* Each has a bit in a piece's `users`. */
-    MSY_WC_SUMMARY_PLACES = 63        /* The bit of the places of the first version's contents. */
-};
+enum { MSY_WC_CHAPTER_VERSIONS_MAX = 32 }; /* Each has a bit in `users`. */
 
+/* Refers to a part of a listing, or to a chapter. */
 struct msy_wc_summary_piece {
     uint8_t id[MSY_PACK_ID_BYTES];
     uint8_t hash[16], bytes[4]; /* Of its plaintext. */
-    uint8_t users[8];
+    uint8_t users[4];           /* For a chapter, all its versions. */
+};
+static inline bool msy_wc_summary_uses(const uint8_t users[4], uint32_t user)
+{
+    return (msy_get_be32(users) >> user & 1) != 0;
+}
+
+/* Says where the version with an id, a tag or an alias is. */
+struct msy_wc_summary_name {
+    uint8_t key[11];
+    uint8_t slot; /* The position in the chapter, and the flags below. */
+    uint8_t chapter[4], depth[4];
+    uint8_t check[16]; /* The signer vouches for this, but not for the chapters of others. */
+};
+enum {
+    MSY_WC_SUMMARY_BEHIND = 0x40, /* "main" is neither the version nor one of its ancestors. */
+    MSY_WC_SUMMARY_OMITTED = 0x80 /* The name exists, but only the log can serve it. */
 };
 
-/* A root. Its pointers are into its encoding. */
+/* The first chapter that names a pack. All from there on are revised when the pack is gone. */
+struct msy_wc_summary_pack {
+    uint8_t id[MSY_PACK_ID_BYTES], chapter[4];
+};
+
+/* A root. Its arrays are in the body, of which a job must load each item that it reads. */
 struct msy_wc_summary {
     uint64_t erasures, access; /* See struct msy_summary_basis. */
+    uint64_t extents;          /* The size of the indexes. */
+    uint64_t objects_sum;      /* The fingerprint of the objects that the writer left. */
+    uint32_t objects_count, packs_count, names_count, chapters_count;
     struct msy_wc_heads heads;
-    uint32_t count;
-    meshsync_bytes versions[MSY_WC_SUMMARY_VERSIONS_MAX]; /* Each starts with its id. */
-    const struct msy_wc_summary_piece *pieces;
-    size_t pieces_count;
+    char name[NAME_MAX + 1], url[MESHSYNC_STORAGE_URL_BYTES_MAX]; /* Of the path and the storage. */
+    const struct msy_wc_summary_pack *packs;
+    const struct msy_wc_summary_name *names; /* Sorted. */
+    const struct msy_wc_summary_piece *chapters;
 };
 
-static inline bool msy_wc_summary_uses(const struct msy_wc_summary_piece *piece, uint32_t user)
-{
-    return (msy_get_be64(piece->users) >> user & 1) != 0;
-}
+/* Versions of about the same time. Its pointers are into its encoding. */
+struct msy_wc_chapter {
+    uint32_t count, pieces_count, catalogs_count;
+    meshsync_bytes versions[MSY_WC_CHAPTER_VERSIONS_MAX];
+    const struct msy_wc_summary_piece *pieces;
+    const struct msy_summary_catalog *catalogs;
+    meshsync_bytes places;
+};
 
 /* ---- summary_format.c. Decoders return E_PROTOCOL for malformed bytes. ---- */
 
-/* Appends the start of a root. Its versions, and then its pieces, follow. */
+/* Appends the head of a root. */
 meshsync_status msy_wc_summary_encode(const struct msy_wc_summary *summary, struct msy_buf *out);
-meshsync_status msy_wc_summary_decode(meshsync_bytes bytes, struct msy_wc_summary *summary);
-/* `is_behind` says that "main" is neither the version nor one of its ancestors. */
-meshsync_status msy_wc_summary_version_encode(const struct msy_wc_version *version, bool is_behind,
+/* Does not read the body. */
+meshsync_status msy_wc_summary_decode(meshsync_bytes head, meshsync_bytes body,
+                                      struct msy_wc_summary *summary);
+/* Sets the key, and zeroes the rest. */
+struct msy_wc_summary_name msy_wc_summary_name_of(const char *name);
+void msy_wc_summary_check_of(const struct msy_wc_ref *version, uint8_t check[16]);
+meshsync_status msy_wc_chapter_decode(meshsync_bytes bytes, struct msy_wc_chapter *chapter);
+meshsync_status msy_wc_summary_version_encode(const struct msy_wc_version *version,
                                               struct msy_buf *out);
-/* Returns E_NOT_FOUND if the summary lacks the version with this id and hash. */
-meshsync_status msy_wc_summary_find(const struct msy_wc_summary *summary,
-                                    const struct msy_wc_ref *ref, uint32_t *index,
-                                    struct msy_wc_version *version, bool *is_behind);
+meshsync_status msy_wc_summary_version_decode(meshsync_bytes bytes, struct msy_wc_version *version);
 meshsync_status msy_wc_summary_entry_encode(const struct msy_wc_entry *entry, struct msy_buf *out);
 /* Adds the entries of a piece to an unfinished listing. */
 meshsync_status msy_wc_summary_entries_decode(struct msy_wc_call *call, meshsync_bytes piece,
@@ -53,29 +82,44 @@ meshsync_status msy_wc_summary_entries_decode(struct msy_wc_call *call, meshsync
 
 /* ---- summary_write.c ---- */
 
-/* Brings the summary up to date after a write. `pushed` is a version that it must have, or NULL. */
+/* Brings the summary up to date after a write. `pushed` is a version that it must have, or NULL.
+ * With `adds_all`, it must have all versions, however long that takes. */
 meshsync_status msy_wc_summary_write(struct msy_wc_call *call, struct msy_packs *packs,
-                                     const char *pushed);
+                                     const char *pushed, bool adds_all);
 /* The same for call->storage. A failure is only a note, unless the call was cancelled. */
-meshsync_status msy_wc_summary_renew(struct msy_wc_call *call, const char *pushed);
+meshsync_status msy_wc_summary_renew(struct msy_wc_call *call, const char *pushed, bool adds_all);
 
 /* ---- summary_read.c ---- */
 
-/* A pinned version that a job has found in the summary. */
+/* Downloads a chapter into `bytes`, and checks it against its hash. */
+meshsync_status msy_wc_chapter_get(struct msy_summary_objects *objects,
+                                   const struct msy_wc_summary_piece *piece, struct msy_buf *bytes,
+                                   struct msy_wc_chapter *chapter);
+
+/* The summary as a job sees it. Zero it first, and always call msy_wc_summarized_fini(). */
 struct msy_wc_summarized {
     struct msy_storage *session;
-    struct msy_packs *packs; /* They read its contents. */
-    struct msy_wc_heads heads;
+    struct msy_packs *packs; /* They read the version's contents. */
+    struct msy_summary_objects *objects;
+    struct msy_summary_root root;
+    struct msy_wc_summary summary;
+    struct msy_wc_manifest manifest;
+    bool is_vouched; /* The founder has signed it, so it is as good as the log without a pin. */
+
+    /* Set by msy_wc_summarized_read(). */
     struct msy_wc_version version;
     struct msy_wc_listing files;
     bool is_behind;
 };
 
-/* Reads the pinned version from the storage at `url`, or at that of the key for NULL. Returns E_END
- * if only the log can tell, and another failure only if the log would meet it too. A base must be
- * in the summary as well, which shows that it is neither pruned nor partly erased. Call
- * msy_wc_summarized_fini() in any case. */
-meshsync_status msy_wc_summarized_read(struct msy_wc_call *call, const char *url,
+/* Opens the summary of the storage at `url`, or of that of the key for NULL. This and the next
+ * function return E_END if only the log can tell, and another failure only if the log would meet it
+ * too. */
+meshsync_status msy_wc_summarized_open(struct msy_wc_call *call, const char *url,
+                                       struct msy_wc_summarized *found);
+/* Reads the version with a name, or the pinned one for NULL. A base must be in the summary as well,
+ * which shows that it is neither pruned nor partly erased. */
+meshsync_status msy_wc_summarized_read(struct msy_wc_call *call, const char *at,
                                        struct msy_wc_summarized *found);
 void msy_wc_summarized_fini(struct msy_wc_summarized *found);
 

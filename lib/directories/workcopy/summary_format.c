@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encodes and validates the root of a summary, and the pieces of its listings. */
+/* Encodes and validates the root of a summary, its chapters, and the pieces of its listings. */
 #include "folder/names.h"
+#include "secure/crypto.h"
 #include "workcopy/summary.h"
 
 enum { SUMMARY_FORMAT = 1, SUMMARY_ID_BYTES = MSY_WC_ID_BYTES - 1 };
@@ -42,6 +43,22 @@ static bool summary_take_id(struct msy_cursor *in, char id[MSY_WC_ID_BYTES])
     return msy_cursor_copy(in, id, SUMMARY_ID_BYTES) && msy_wc_is_id(msy_key_name(id));
 }
 
+/* `text` is zeroed. */
+static bool summary_take_text(struct msy_cursor *in, char *text, size_t size)
+{
+    meshsync_bytes bytes;
+    if (!summary_take_sized(in, size - 1, &bytes) || bytes.len == 0) {
+        return false;
+    }
+    memcpy(text, bytes.data, bytes.len);
+    return strlen(text) == bytes.len;
+}
+
+static const void *summary_take_array(struct msy_cursor *in, uint32_t count, size_t size)
+{
+    return msy_cursor_take(in, count <= msy_cursor_left(in) / size ? count * size : SIZE_MAX);
+}
+
 meshsync_status msy_wc_summary_encode(const struct msy_wc_summary *summary, struct msy_buf *out)
 {
     const struct msy_wc_heads *heads = &summary->heads;
@@ -49,51 +66,99 @@ meshsync_status msy_wc_summary_encode(const struct msy_wc_summary *summary, stru
     (void)msy_buf_append_u8(out, SUMMARY_FORMAT);
     (void)msy_buf_append_be64(out, summary->erasures);
     (void)msy_buf_append_be64(out, summary->access);
+    (void)msy_buf_append_be64(out, summary->extents);
+    (void)msy_buf_append_be64(out, summary->objects_sum);
+    (void)msy_buf_append_be32(out, summary->objects_count);
+    (void)msy_buf_append_be32(out, summary->packs_count);
+    (void)msy_buf_append_be32(out, summary->names_count);
+    (void)msy_buf_append_be32(out, summary->chapters_count);
     (void)msy_buf_append_u8(out, (uint8_t)heads->count);
     for (uint32_t i = 0; i < heads->count; i++) {
         (void)msy_buf_append(out, heads->ids[i], SUMMARY_ID_BYTES);
     }
     (void)msy_buf_append(out, heads->main, heads->count == 1 ? SUMMARY_ID_BYTES : 0);
-    (void)msy_buf_append_u8(out, (uint8_t)summary->count);
+    summary_put_sized(out, msy_key_name(summary->name));
+    summary_put_sized(out, msy_key_name(summary->url));
     return msy_buf_end(out, start);
 }
 
-meshsync_status msy_wc_summary_decode(meshsync_bytes bytes, struct msy_wc_summary *summary)
+meshsync_status msy_wc_summary_decode(meshsync_bytes head, meshsync_bytes body,
+                                      struct msy_wc_summary *summary)
 {
     struct msy_wc_heads *heads = &summary->heads;
     struct msy_cursor in;
     uint8_t format = 0, count = 0;
     memset(summary, 0, sizeof *summary);
-    msy_cursor_init(&in, bytes);
-    bool is_valid = msy_cursor_u8(&in, &format) && format == SUMMARY_FORMAT &&
-                    msy_cursor_be64(&in, &summary->erasures) &&
-                    msy_cursor_be64(&in, &summary->access) && msy_cursor_u8(&in, &count) &&
-                    count <= MSY_WC_HEADS_MAX;
+    msy_cursor_init(&in, head);
+    bool is_valid =
+        msy_cursor_u8(&in, &format) && format == SUMMARY_FORMAT &&
+        msy_cursor_be64(&in, &summary->erasures) && msy_cursor_be64(&in, &summary->access) &&
+        msy_cursor_be64(&in, &summary->extents) && msy_cursor_be64(&in, &summary->objects_sum) &&
+        msy_cursor_be32(&in, &summary->objects_count) &&
+        msy_cursor_be32(&in, &summary->packs_count) &&
+        msy_cursor_be32(&in, &summary->names_count) &&
+        msy_cursor_be32(&in, &summary->chapters_count) && msy_cursor_u8(&in, &count) &&
+        count <= MSY_WC_HEADS_MAX;
     while (is_valid && heads->count < count) {
         is_valid = summary_take_id(&in, heads->ids[heads->count++]);
     }
     is_valid = is_valid && (heads->count != 1 || summary_take_id(&in, heads->main)) &&
-               msy_cursor_u8(&in, &count) && count <= MSY_WC_SUMMARY_VERSIONS_MAX;
-    while (is_valid && summary->count < count) {
-        meshsync_bytes *version = &summary->versions[summary->count++];
-        is_valid = summary_take_prefixed(&in, version) && version->len > SUMMARY_ID_BYTES &&
-                   msy_wc_is_id(msy_bytes(version->data, SUMMARY_ID_BYTES));
-    }
-    if (!is_valid || msy_cursor_left(&in) % sizeof *summary->pieces != 0) {
+               summary_take_text(&in, summary->name, sizeof summary->name) &&
+               summary_take_text(&in, summary->url, sizeof summary->url);
+    msy_cursor_init(&in, body);
+    summary->packs = summary_take_array(&in, summary->packs_count, sizeof *summary->packs);
+    summary->names = summary_take_array(&in, summary->names_count, sizeof *summary->names);
+    summary->chapters = summary_take_array(&in, summary->chapters_count, sizeof *summary->chapters);
+    if (!is_valid || in.failed || msy_cursor_left(&in) != 0) {
         memset(summary, 0, sizeof *summary);
         return MESHSYNC_E_PROTOCOL;
     }
-    summary->pieces = (const void *)in.at;
-    summary->pieces_count = msy_cursor_left(&in) / sizeof *summary->pieces;
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_wc_summary_version_encode(const struct msy_wc_version *version, bool is_behind,
+struct msy_wc_summary_name msy_wc_summary_name_of(const char *name)
+{
+    struct msy_wc_summary_name entry = {.slot = 0};
+    const meshsync_bytes text = msy_key_name(name);
+    uint8_t hash[16];
+    msy_hash(hash, sizeof hash, &text, 1);
+    memcpy(entry.key, hash, sizeof entry.key);
+    return entry;
+}
+
+void msy_wc_summary_check_of(const struct msy_wc_ref *version, uint8_t check[16])
+{
+    const meshsync_bytes parts[] = {msy_key_name(version->name),
+                                    {version->hash, sizeof version->hash}};
+    msy_hash(check, 16, parts, 2);
+}
+
+meshsync_status msy_wc_chapter_decode(meshsync_bytes bytes, struct msy_wc_chapter *chapter)
+{
+    struct msy_cursor in;
+    uint8_t count = 0;
+    memset(chapter, 0, sizeof *chapter);
+    msy_cursor_init(&in, bytes);
+    bool is_valid = msy_cursor_u8(&in, &count) && count <= MSY_WC_CHAPTER_VERSIONS_MAX &&
+                    msy_cursor_be32(&in, &chapter->pieces_count) &&
+                    msy_cursor_be32(&in, &chapter->catalogs_count);
+    while (is_valid && chapter->count < count) {
+        is_valid = summary_take_prefixed(&in, &chapter->versions[chapter->count++]);
+    }
+    chapter->pieces = summary_take_array(&in, chapter->pieces_count, sizeof *chapter->pieces);
+    chapter->catalogs = summary_take_array(&in, chapter->catalogs_count, sizeof *chapter->catalogs);
+    if (!is_valid || !msy_cursor_bytes(&in, msy_cursor_left(&in), &chapter->places)) {
+        memset(chapter, 0, sizeof *chapter);
+        return MESHSYNC_E_PROTOCOL;
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_wc_summary_version_encode(const struct msy_wc_version *version,
                                               struct msy_buf *out)
 {
     const size_t start = msy_buf_begin(out);
     (void)msy_buf_append(out, version->ref.name, SUMMARY_ID_BYTES);
-    (void)msy_buf_append_u8(out, is_behind);
     (void)msy_buf_append_be64(out, version->hlc);
     summary_put_sized(out, msy_key_name(version->author));
     meshsync_status status = msy_buf_end(out, start);
@@ -101,37 +166,21 @@ meshsync_status msy_wc_summary_version_encode(const struct msy_wc_version *versi
     return status == MESHSYNC_OK ? summary_prefix_size(out, start) : status;
 }
 
-meshsync_status msy_wc_summary_find(const struct msy_wc_summary *summary,
-                                    const struct msy_wc_ref *ref, uint32_t *index,
-                                    struct msy_wc_version *version, bool *is_behind)
+meshsync_status msy_wc_summary_version_decode(meshsync_bytes bytes, struct msy_wc_version *version)
 {
     struct msy_cursor in;
-    meshsync_bytes author;
+    char id[MSY_WC_ID_BYTES] = "", author[sizeof version->author] = "";
     uint64_t hlc = 0;
-    uint8_t flags = 0;
-    for (*index = 0; *index < summary->count; ++*index) {
-        if (msy_bytes_equal(msy_bytes(summary->versions[*index].data, SUMMARY_ID_BYTES),
-                            msy_key_name(ref->name))) {
-            break;
-        }
-    }
-    if (*index == summary->count) {
-        return MESHSYNC_E_NOT_FOUND;
-    }
-    msy_cursor_init(&in, summary->versions[*index]);
-    (void)msy_cursor_take(&in, SUMMARY_ID_BYTES);
-    if (!msy_cursor_u8(&in, &flags) || !msy_cursor_be64(&in, &hlc) ||
-        !summary_take_sized(&in, sizeof version->author - 1, &author) || author.len == 0 ||
-        !msy_utf8_valid(author) ||
+    msy_cursor_init(&in, bytes);
+    if (!summary_take_id(&in, id) || !msy_cursor_be64(&in, &hlc) ||
+        !summary_take_text(&in, author, sizeof author) || !msy_utf8_valid(msy_key_name(author)) ||
         msy_wc_version_decode(msy_bytes(in.at, msy_cursor_left(&in)), version) != MESHSYNC_OK) {
         return MESHSYNC_E_PROTOCOL;
     }
-    memcpy(version->ref.name, ref->name, SUMMARY_ID_BYTES);
-    memcpy(version->author, author.data, author.len);
+    memcpy(version->ref.name, id, sizeof id);
+    memcpy(version->author, author, sizeof author);
     version->hlc = hlc;
-    *is_behind = (flags & 1) != 0;
-    return memcmp(version->ref.hash, ref->hash, sizeof ref->hash) == 0 ? MESHSYNC_OK
-                                                                       : MESHSYNC_E_NOT_FOUND;
+    return MESHSYNC_OK;
 }
 
 meshsync_status msy_wc_summary_entry_encode(const struct msy_wc_entry *entry, struct msy_buf *out)

@@ -7,7 +7,7 @@ static meshsync_status summary_visit_run(struct msy_wc_call *call, const void *a
 {
     struct msy_packs *packs = *(struct msy_packs *const *)argument;
     call->space = packs->storage->space->handle;
-    return msy_wc_summary_write(call, packs, NULL);
+    return msy_wc_summary_write(call, packs, NULL, false);
 }
 
 static meshsync_status summary_visit_renew(struct msy_packs *packs)

@@ -105,7 +105,7 @@ meshsync_status msy_summary_list(struct msy_summary_objects *objects, struct msy
 
 meshsync_status msy_summary_get(struct msy_summary_objects *objects,
                                 const struct msy_pack_table *table, uint32_t number,
-                                struct msy_buf *plain)
+                                struct msy_cstore_range range, struct msy_buf *plain)
 {
     struct msy_packs *packs = objects->packs;
     const struct msy_pack *object = &table->items[number];
@@ -119,8 +119,7 @@ meshsync_status msy_summary_get(struct msy_summary_objects *objects,
         status = object->bytes == 0 || object->bytes > MSY_SUMMARY_OBJECT_BYTES_MAX ||
                          object->is_archived
                      ? MESHSYNC_E_STORE_CORRUPT
-                     : msy_pack_get(&job.object, (struct msy_cstore_range){0, object->bytes}, plain,
-                                    packs->error);
+                     : msy_pack_get(&job.object, range, plain, packs->error);
     }
     msy_wipe(job.object.key, sizeof job.object.key);
     return status != MESHSYNC_E_STORE_CORRUPT
@@ -142,26 +141,34 @@ static meshsync_status summary_uploaded(struct msy_pack_job *job)
     return msy_packs_explain(packs, job, packs->error);
 }
 
+meshsync_status msy_summary_create(struct msy_summary_objects *objects,
+                                   struct msy_pack_table *table, uint32_t *number)
+{
+    uint8_t id[MSY_PACK_ID_BYTES];
+    const meshsync_status status = msy_packs_create(objects->packs, table, number);
+    if (status != MESHSYNC_OK || table != &objects->roots) {
+        return status;
+    }
+    memcpy(id, table->items[*number].id, sizeof id);
+    msy_put_be64(id + SUMMARY_LOG_AT, objects->log);
+    return msy_packs_enter(objects->packs, table, id, number);
+}
+
 meshsync_status msy_summary_put(struct msy_summary_objects *objects, struct msy_pack_table *table,
-                                meshsync_bytes plain, uint32_t *number)
+                                uint32_t number, meshsync_bytes plain)
 {
     struct msy_packs *packs = objects->packs;
     struct msy_pack_job *job = NULL;
-    meshsync_status status = msy_pack_jobs_next(&packs->requests, &job);
-    status = status == MESHSYNC_OK ? msy_packs_create(packs, table, number) : status;
-    if (status == MESHSYNC_OK && table == &objects->roots) {
-        uint8_t id[MSY_PACK_ID_BYTES];
-        memcpy(id, table->items[*number].id, sizeof id);
-        msy_put_be64(id + SUMMARY_LOG_AT, objects->log);
-        status = msy_packs_enter(packs, table, id, number);
-    }
+    meshsync_status status = plain.len <= MSY_SUMMARY_OBJECT_BYTES_MAX
+                                 ? msy_pack_jobs_next(&packs->requests, &job)
+                                 : MESHSYNC_E_LIMIT;
     status = status == MESHSYNC_OK ? msy_buf_append(&job->data, plain.data, plain.len) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
-    table->items[*number].is_listed = true;
-    table->items[*number].bytes = (uint32_t)plain.len;
-    msy_packs_aim(packs, table, *number, job);
+    table->items[number].is_listed = true;
+    table->items[number].bytes = (uint32_t)plain.len;
+    msy_packs_aim(packs, table, number, job);
     job->run = summary_upload;
     job->end = summary_uploaded;
     job->user = packs;
@@ -275,7 +282,8 @@ meshsync_status msy_summary_verify(struct msy_storage *storage, meshsync_error *
         const struct msy_pack_table *table = kind == 0 ? &objects->roots : &objects->pieces;
         for (uint32_t i = 1; i < table->end && status == MESHSYNC_OK; i++) {
             if (msy_packs_key(packs, &table->items[i]) != NULL) {
-                status = msy_summary_get(objects, table, i, &plain);
+                status = msy_summary_get(
+                    objects, table, i, (struct msy_cstore_range){0, table->items[i].bytes}, &plain);
             }
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* It was replaced. */
         }

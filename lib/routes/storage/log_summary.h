@@ -9,7 +9,7 @@
 /* A root is listed with the log, so that one request shows whether it is current. */
 #define MSY_SUMMARY_ROOTS "log/sum-"
 #define MSY_SUMMARY_PIECES "summary/"
-enum { MSY_SUMMARY_OBJECT_BYTES_MAX = 16 << 20 }; /* Ten times the largest that a writer makes. */
+enum { MSY_SUMMARY_OBJECT_BYTES_MAX = 16 << 20 }; /* A root for 800,000 versions. */
 
 struct msy_summary_objects {
     struct msy_packs *packs; /* Borrowed. It has the session, the requests and the error. */
@@ -27,10 +27,13 @@ meshsync_status msy_summary_list(struct msy_summary_objects *objects, struct msy
 /* Returns E_STORE_CORRUPT for a damaged object, and E_REFUSED if the session lacks its key. */
 meshsync_status msy_summary_get(struct msy_summary_objects *objects,
                                 const struct msy_pack_table *table, uint32_t number,
-                                struct msy_buf *plain);
-/* Starts the upload of a new object as one of packs->requests. A root is for objects->log. */
+                                struct msy_cstore_range range, struct msy_buf *plain);
+/* Names a new object. A root is for objects->log. */
+meshsync_status msy_summary_create(struct msy_summary_objects *objects,
+                                   struct msy_pack_table *table, uint32_t *number);
+/* Starts its upload as one of packs->requests. */
 meshsync_status msy_summary_put(struct msy_summary_objects *objects, struct msy_pack_table *table,
-                                meshsync_bytes plain, uint32_t *number);
+                                uint32_t number, meshsync_bytes plain);
 /* Deletes the chosen objects. Roots go last, so that a visit still finds what is left. */
 meshsync_status msy_summary_delete_chosen(struct msy_summary_objects *objects);
 
@@ -59,6 +62,37 @@ struct msy_summary_hooks {
 };
 extern const struct msy_summary_hooks msy_summary_hooks; /* Defined by lib/directories/workcopy. */
 
+/* ---- log_summary_root.c: a signed head, and a body of which a job reads only parts ---- */
+
+struct msy_summary_frame {
+    meshsync_bytes body, hashes, head, proofs;
+    const uint8_t *signature, *signer;
+};
+/* Reads only the last 8 bytes. Returns false if they do not fit the length. */
+bool msy_summary_frame_decode(meshsync_bytes root, struct msy_summary_frame *frame);
+
+/* Zero it before its first use. */
+struct msy_summary_root {
+    struct msy_summary_objects *objects;
+    uint32_t number;
+    struct msy_summary_frame frame; /* A part of its body is valid once it has been loaded. */
+    bool proves_keys; /* Its writer had all the session's keys, as no revoked device has. */
+    size_t tail;      /* All bytes from here on are downloaded. */
+    struct msy_buf bytes, loaded, scratch; /* `loaded` has a byte for each block of the body. */
+};
+/* Reads the head and checks its signature, but not the signer's rights. `is_whole` also loads the
+ * body. Returns E_STORE_CORRUPT for a damaged or forged root. Always call the fini function. */
+meshsync_status msy_summary_root_open(struct msy_summary_objects *objects, uint32_t number,
+                                      bool is_whole, struct msy_summary_root *root);
+/* Downloads and verifies a part of frame.body, unless that is done. */
+meshsync_status msy_summary_root_load(struct msy_summary_root *root, const void *part, size_t len);
+/* Returns E_REFUSED unless the signer may write summaries. The session must have read the log. */
+meshsync_status msy_summary_root_check_signer(const struct msy_summary_root *root);
+void msy_summary_root_fini(struct msy_summary_root *root);
+/* Completes a body to a new root, and uploads that. */
+meshsync_status msy_summary_root_put(struct msy_summary_objects *objects, struct msy_buf *body,
+                                     meshsync_bytes head);
+
 /* ---- Locations, which spare a job the indexes ---- */
 
 /* Says where an extent is. memcmp() gives an order that is the same in all sessions. */
@@ -66,17 +100,30 @@ struct msy_summary_place {
     uint8_t pack[MSY_PACK_ID_BYTES], entry[2];
     uint8_t extent[4]; /* Its number in the map. */
 };
-/* Appends the places from which a job should read a content. */
-meshsync_status msy_summary_find_places(struct msy_packs *packs,
+/* A pack whose catalog a job reads, because its version needs many of the extents. */
+struct msy_summary_catalog {
+    uint8_t pack[MSY_PACK_ID_BYTES], bytes[4], data_bytes[4];
+    uint8_t users[4]; /* A bit for each version of a chapter. */
+};
+/* Appends the places from which a job should read a range of a content. */
+meshsync_status msy_summary_places_find(struct msy_packs *packs,
                                         const struct msy_content_root *root,
-                                        struct msy_buf *places);
-/* Appends a place to a piece. `previous` is the one before it in that piece, or NULL. */
-meshsync_status msy_summary_place_encode(const struct msy_packs *packs,
-                                         const struct msy_summary_place *place,
-                                         const struct msy_summary_place *previous,
-                                         struct msy_buf *piece);
-/* Adds the places of a piece to a map, which then suits only a reader of their contents. Returns
- * E_STORE_CORRUPT for a malformed piece. */
-meshsync_status msy_summary_places_learn(struct msy_packs *packs, meshsync_bytes piece);
+                                        struct msy_cstore_range range, struct msy_buf *places);
+/* Sorts places, and drops the repeated ones. */
+void msy_summary_places_sort(struct msy_buf *places);
+/* Replaces those of a version's sorted places for which it appends a catalog, without users. */
+meshsync_status msy_summary_places_thin(const struct msy_packs *packs, struct msy_buf *places,
+                                        struct msy_buf *catalogs);
+meshsync_status msy_summary_places_encode(const struct msy_packs *packs,
+                                          const struct msy_buf *places, struct msy_buf *out);
+/* The next two return E_STORE_CORRUPT for malformed bytes. This one appends the present places of
+ * the same extents, which a merge or a prune may have moved. */
+meshsync_status msy_summary_places_follow(struct msy_packs *packs, meshsync_bytes encoded,
+                                          struct msy_buf *places);
+/* Adds places to a map, which then suits only a reader of their contents. */
+meshsync_status msy_summary_places_learn(struct msy_packs *packs, meshsync_bytes encoded);
+/* Starts to add a pack's extents to that map, as one of packs->requests. */
+meshsync_status msy_summary_catalog_learn(struct msy_packs *packs,
+                                          const struct msy_summary_catalog *catalog);
 
 #endif
