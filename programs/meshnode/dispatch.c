@@ -231,7 +231,8 @@ meshsync_status cli_close_node(struct cli_context *ctx)
     return status;
 }
 
-/* Nobody runs or syncs the node of a pushed path, so its tags and members would be stale. */
+/* Nobody runs or syncs the node of a pushed path, so its tags and members would be stale. A
+ * revocation that skips its sync must not get the device's latest writes this way either. */
 static int dispatch_read_storage(struct cli_context *ctx)
 {
     const meshsync_content_options options = {
@@ -242,6 +243,7 @@ static int dispatch_read_storage(struct cli_context *ctx)
     meshsync_status status = MESHSYNC_OK;
     if ((ctx->command->handler != cmd_tag && ctx->command->handler != cmd_erase &&
          strncmp(ctx->command->name, "access", 6) != 0) ||
+        cli_given(&ctx->args, CLI_OPT_OFFLINE) || cli_given(&ctx->args, CLI_OPT_STOLEN) ||
         meshsync_space_find(ctx->node, name, &space, NULL) != MESHSYNC_OK ||
         !versions_are_in(space) || !space_storage_exists(space)) {
         return CLI_EXIT_DONE;
