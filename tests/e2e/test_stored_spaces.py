@@ -167,6 +167,42 @@ def erasure_after_compaction(scene, checks):
     erasure_beside_an_offline_tag(scene, checks, compacts=True)
 
 
+def restored_backup(scene, checks):
+    disk, a, b = begin(scene)
+    do(b, "content", "want", "s", "ask")
+    texts = {"early": put_file(scene, a, "early")}
+    sync(a)
+    put_file(scene, a, "gone")
+    sync(a, b)
+    backup = shutil.copytree(disk, Path(scene.place.path("backup")))
+    a.run("erase", "s", "c", "gone")
+    sync(b)
+    do(a, "erase", "s")
+    texts["late"] = put_file(scene, a, "late")
+    sync(a, b)
+    do(b, "tag", "s", "v1")
+    for key in texts:
+        do(a, "put", "s", "c", key, "replaced")
+    do(a, "space", "compact", "s")
+    shutil.copytree(backup, disk, dirs_exist_ok=True)
+    do(a, "erase", "s")
+    checks.equal(size(disk) // 400_000, 2, "a check removes the erased file again")
+    sync(b)
+    for key, text in texts.items():
+        answer = b.run("get", "s", "c", key, "--at", "v1", seconds=SECONDS)
+        checks.that(answer.out.strip() == text, f"an offline tag keeps the {key} file", answer.err)
+    shutil.rmtree(disk)
+    shutil.copytree(backup, disk)
+    checks.equal(a.run("erase", "s").code, 1, "after a rollback, the writers must sync again")
+    for node in b, a, b:  # Node a asks for the tag's values.
+        node.run("storage", "sync", "s", seconds=SECONDS)
+    do(a, "erase", "s")
+    checks.that(not {path.name for path in backup.glob("packs/*")}
+                <= {path.name for path in disk.glob("packs/*")}, "and the file goes again")
+    answer = b.run("get", "s", "c", "early", "--at", "v1", seconds=SECONDS)
+    checks.that(answer.out.strip() == texts["early"], "but not the tagged one", answer.err)
+
+
 def tag_beside_a_compaction(a, b):
     """Leaves the data of the tag v1 only on b."""
     do(a, "space", "compact", "s")
@@ -345,6 +381,7 @@ def tags_after_acknowledging(scene, checks):
     tag_and_replace("complete")
     do(a, "storage", "compact", "s")
     sync(scene.join(a, "newcomer"))
+    do(a, "erase", "s")
     checks.equal(size(disk) // 400_000, 2, "only the erased file has left the storage")
     for key, text in texts.items():
         answer = b.run("get", "s", "c", key, "--at", key, seconds=SECONDS)
@@ -548,7 +585,7 @@ def test(checks):
                erasure_after_compaction, labelled_recovery, encrypted, tags_after_acknowledging,
                erasure_on_the_nfs_server, pruning_on_the_nfs_server, lost_packs, wanted_files,
                tag_of_a_swept_file, erasure_before_the_data_of_a_tag, erasure_beside_a_lost_tag,
-               tag_of_a_revoked_creator)
+               tag_of_a_revoked_creator, restored_backup)
 
 
 if __name__ == "__main__":

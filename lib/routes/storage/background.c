@@ -427,33 +427,28 @@ static meshsync_status visitors_check_tags(meshsync_space *space, meshsync_error
                           cause.message);
 }
 
-/* A backup of the storage may have brought erased data back since the erasure was finished. Only a
- * pushed path can tell that from files that were replaced later. If the storage does not answer,
- * the last result stands. */
+/* A backup of the storage may have brought erased data back since the erasure was finished. If the
+ * storage does not answer, the last result stands. */
 static meshsync_status visitors_erase_again(meshsync_space *space, meshsync_error *error)
 {
     struct msy_storage *storage = NULL;
-    struct msy_packs *packs = NULL;
-    meshsync_error why = {.status = MESHSYNC_OK}, delay = why;
+    meshsync_error why = {.status = MESHSYNC_OK};
     if (msy_storage_open(space, NULL, &storage, &why) != MESHSYNC_OK) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = storage->may_delete && storage->erasures > 0
-                                 ? msy_packs_new(storage, &packs, &why)
-                                 : MESHSYNC_OK;
-    if (status == MESHSYNC_OK && packs != NULL && msy_packs_is_pushed(packs) &&
-        msy_storage_read(storage, &why) == MESHSYNC_OK) {
-        status = msy_storage_write(storage, &why);
-        status = status == MESHSYNC_OK ? msy_packs_erase(packs, true, &delay) : status;
+    storage->state->is_background = true;
+    meshsync_status status = MESHSYNC_OK;
+    if (storage->erasures > 0 && msy_storage_read(storage, &why) == MESHSYNC_OK &&
+        storage->may_delete && (status = msy_storage_erase_again(storage, &why)) == MESHSYNC_OK) {
+        why = storage->state->erasure_delay;
+        status = why.status;
     }
-    msy_packs_free(packs);
     msy_storage_close(storage);
-    const meshsync_error *cause = status != MESHSYNC_OK ? &why : &delay;
-    return status == MESHSYNC_OK && delay.status == MESHSYNC_OK
+    return status == MESHSYNC_OK
                ? MESHSYNC_OK
                : msy_fail_from(error,
                                status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_E_UNREACHABLE,
-                               cause, "the storage may hold erased data again: %s", cause->message);
+                               &why, "the storage may hold erased data again: %s", why.message);
 }
 
 static meshsync_status visitors_erase(meshsync_space *space, meshsync_erase_report *report,
@@ -462,8 +457,14 @@ static meshsync_status visitors_erase(meshsync_space *space, meshsync_erase_repo
     static const uint8_t nobody[MESHSYNC_NODE_ID_BYTES];
     meshsync_storage_info info = {.size = sizeof info};
     meshsync_status status = meshsync_storage_get(space->handle, &info, NULL);
+    if (status == MESHSYNC_OK && info.erasure_pending == 0) {
+        if ((status = visitors_erase_again(space, error)) != MESHSYNC_OK) {
+            return status;
+        }
+        status = meshsync_storage_get(space->handle, &info, NULL); /* It may be pending again. */
+    }
     if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && info.erasure_pending == 0)) {
-        return status == MESHSYNC_OK ? visitors_erase_again(space, error) : MESHSYNC_OK;
+        return MESHSYNC_OK;
     }
     status = visitors_try(space, MSY_STORAGE_AFTER_ERASING, error);
     if (status == MESHSYNC_OK && report->held_by != MESHSYNC_HELD_BY_NOTHING) {

@@ -168,6 +168,21 @@ static meshsync_status pack_learn(struct msy_packs *packs, uint32_t number,
     return status;
 }
 
+/* A restored index must not undo the check that a later one has noted. */
+static void pack_learn_check(const struct msy_packs *packs, struct msy_pack *pack,
+                             const struct msy_pack_record *record, struct msy_pack_job *job)
+{
+    struct msy_cstore_catalog catalog;
+    if (pack->erasures < packs->storage->erasures &&
+        msy_cold_catalog_decode(record->catalog, record->data_bytes, &job->entries, &catalog) ==
+            MESHSYNC_OK &&
+        catalog.version.len >= sizeof pack->created_ms + sizeof pack->erasures &&
+        msy_get_be64(catalog.version.data + sizeof pack->created_ms) > pack->erasures) {
+        pack->erasures = msy_get_be64(catalog.version.data + sizeof pack->created_ms);
+        pack->index = job->number;
+    }
+}
+
 static meshsync_status pack_end_object(const struct msy_pack_job *job, struct msy_pack *object)
 {
     struct pack_refresh *refresh = job->user;
@@ -199,8 +214,14 @@ static meshsync_status pack_end_index(struct msy_pack_job *job)
         const uint32_t number = msy_packs_find(&packs->packs, record.id);
         struct msy_pack *pack = number != 0 ? &packs->packs.items[number] : NULL;
         packs->has_vanished |= pack == NULL || !pack->is_listed || pack->bytes != record.bytes;
-        if (pack != NULL && pack->is_listed && pack->bytes == record.bytes && pack->index == 0 &&
-            msy_packs_key(packs, pack) != NULL) {
+        if (pack == NULL || !pack->is_listed || pack->bytes != record.bytes ||
+            msy_packs_key(packs, pack) == NULL) {
+            continue;
+        }
+        if (pack->is_known) {
+            pack_learn_check(packs, pack, &record, job);
+        }
+        if (pack->index == 0) {
             job->status =
                 pack->is_known ? MESHSYNC_OK : pack_learn(packs, number, &record, &job->entries);
             pack->index = pack->is_known ? job->number : 0;

@@ -104,6 +104,7 @@ struct msy_packs {
     uint64_t sent;       /* The fingerprint of the contents before the envelope. */
     uint64_t idle_names; /* The fingerprint of the packs, if this visit found them unchanged. */
     bool is_pruning, must_confirm;
+    bool trusts_store; /* What is being sent from the node's store is known not to be erased. */
 };
 
 /* Makes no request. All later calls describe their failures in `error`, which may be NULL. */

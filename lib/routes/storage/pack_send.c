@@ -13,6 +13,7 @@
 #include "files/worker.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
+#include "storage/log_read.h"
 #include "storage/pack_damage.h"
 #include "storage/pack_index.h"
 #include "storage/pack_write.h"
@@ -119,16 +120,21 @@ static meshsync_status pack_tick_reading(void *packs, uint64_t done_bytes, uint6
     return msy_packs_tick(packs);
 }
 
+struct pack_working {
+    struct msy_packs *packs;
+    const struct msy_buf *roots;
+};
+
 /* The file is hashed first, so that no edit is uploaded that the user has not pushed. */
 static meshsync_status pack_send_working(void *user, const struct msy_content_root *listed,
                                          const char *path)
 {
-    const struct pack_sender *sender = user;
-    struct msy_packs *packs = sender->packs;
+    const struct pack_working *working = user;
+    struct msy_packs *packs = working->packs;
     const struct msy_cstore_progress reading = {.report = pack_tick_reading, .user = packs};
     struct msy_cstore_added added;
     const struct msy_content_root *root =
-        bsearch(listed, sender->absent.data, sender->absent.len / sizeof *root, sizeof *root,
+        bsearch(listed, working->roots->data, working->roots->len / sizeof *root, sizeof *root,
                 pack_root_order);
     if (root == NULL || !msy_packs_lack(packs, root) || msy_packs_have(packs, root)) {
         return MESHSYNC_OK;
@@ -143,23 +149,31 @@ static meshsync_status pack_send_working(void *user, const struct msy_content_ro
     return status;
 }
 
+meshsync_status msy_packs_add_working(struct msy_packs *packs, struct msy_buf *roots)
+{
+    struct pack_working working = {packs, roots};
+    meshsync_error why = {.status = MESHSYNC_OK};
+    if (roots->len == 0) {
+        return MESHSYNC_OK;
+    }
+    qsort(roots->data, roots->len / sizeof(struct msy_content_root),
+          sizeof(struct msy_content_root), pack_root_order);
+    const meshsync_status status =
+        msy_workcopy_hooks.files(packs->storage->space, false, pack_send_working, &working, &why);
+    /* The hook passes over a path that fails, so a failed upload is in `packs->failed`. */
+    return status == MESHSYNC_OK ? packs->failed
+                                 : msy_fail_from(packs->error, status, &why, "%s", why.message);
+}
+
 /* Tries the working copies of a pushed path, and then what is left of the unsound packs. */
 static meshsync_status pack_send_absent(struct pack_sender *sender)
 {
     struct msy_packs *packs = sender->packs;
-    struct msy_content_root *absent = (void *)sender->absent.data;
+    const struct msy_content_root *absent = (const void *)sender->absent.data;
     const size_t count = sender->absent.len / sizeof *absent;
-    meshsync_status status = MESHSYNC_OK;
-    if (count > 0 && packs->storage->state->is_sync) {
-        meshsync_error why = {.status = MESHSYNC_OK};
-        qsort(absent, count, sizeof *absent, pack_root_order);
-        status =
-            msy_workcopy_hooks.files(packs->storage->space, false, pack_send_working, sender, &why);
-        /* The hook passes over a path that fails, so a failed upload is in `packs->failed`. */
-        status = status == MESHSYNC_OK
-                     ? packs->failed
-                     : msy_fail_from(packs->error, status, &why, "%s", why.message);
-    }
+    meshsync_status status = packs->storage->state->is_sync
+                                 ? msy_packs_add_working(packs, &sender->absent)
+                                 : MESHSYNC_OK;
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         status = msy_packs_want_gaps(packs, &absent[i], &sender->gaps);
     }
@@ -268,6 +282,18 @@ static meshsync_status pack_remember(const struct pack_sender *sender)
                                  : status;
 }
 
+/* Once an erasure is acknowledged, uploads count as checked. A later search thus cannot take the
+ * files in them for erased ones, after they have been replaced and compacted. */
+static void pack_judge_store(struct msy_packs *packs)
+{
+    const struct msy_storage *storage = packs->storage;
+    const struct msy_storage_ledger *ledger = &storage->state->ledger;
+    packs->trusts_store =
+        !msy_packs_is_pushed(packs) && (msy_get_be64(ledger->at.erased) >= storage->erasures ||
+                                        msy_storage_log_swept(ledger) >= storage->erasures);
+    packs->erasures = packs->trusts_store ? storage->erasures : packs->erasures;
+}
+
 static meshsync_status pack_send(struct msy_packs *packs, bool is_forced, bool confirms)
 {
     struct pack_sender *sender = msy_new(packs->alloc, sizeof *sender);
@@ -277,9 +303,11 @@ static meshsync_status pack_send(struct msy_packs *packs, bool is_forced, bool c
     sender->packs = packs;
     msy_buf_init(&sender->unsent, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
     sender->rows.row = sender->absent = sender->gaps = sender->unsent;
+    pack_judge_store(packs);
     meshsync_status status = pack_sender_open(sender);
     status = status == MESHSYNC_OK && !is_forced ? pack_recall(sender) : status;
     status = status == MESHSYNC_OK ? pack_send_missing(sender) : status;
+    packs->trusts_store = false;
     packs->must_confirm = status == MESHSYNC_OK && !confirms;
     packs->sent = confirms ? packs->sent : sender->current;
     /* A later reference may not be in the envelope, so only the next visit can confirm it. */

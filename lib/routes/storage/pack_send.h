@@ -11,6 +11,9 @@ meshsync_status msy_packs_send(struct msy_packs *packs, bool is_forced);
 /* After the envelope, repeats that for the packs that were retired meanwhile. */
 meshsync_status msy_packs_confirm(struct msy_packs *packs);
 
+/* Adds those contents of a list of roots, which it sorts, that a working copy on this machine has. */
+meshsync_status msy_packs_add_working(struct msy_packs *packs, struct msy_buf *roots);
+
 /* Waits until the content store knows all references. */
 meshsync_status msy_packs_await_uses(struct msy_packs *packs);
 bool msy_packs_is_pushed(const struct msy_packs *packs);

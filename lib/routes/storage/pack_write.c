@@ -172,7 +172,7 @@ static meshsync_status pack_add_entry(struct msy_packs *packs, const struct pack
     }
     /* Bytes from the store or from another pack may await an erasure, so the next search for erased
      * data must not skip this pack. */
-    if (source->reader != NULL || source->chunks != NULL) {
+    if ((source->reader != NULL && !packs->trusts_store) || source->chunks != NULL) {
         packs->packs.items[job->number].erasures = 0;
     }
     entry.nodes = msy_buf_bytes(&job->entries);

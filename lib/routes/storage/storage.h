@@ -26,7 +26,8 @@
  *      log, which gets the changes first because they may repair it.
  *   4. An envelope is uploaded in parts, and counts only once its last part, the head, exists.
  *   5. An envelope is deleted only after a replacement is durable whose writer had applied it.
- *      Only an erasure or a repair also deletes envelopes that could not be applied.
+ *      Of those that could not be applied, an erasure deletes the ones of devices without access,
+ *      and a repair the damaged ones that show no change which its node lacks.
  *   6. The listing of the packs decides which contents exist. Indexes only save requests.
  *   7. A prune deletes a pack only after it has retired it, read the log again, and copied what is
  *      still referenced. A writer looks for markers again after its envelope. So either the prune
@@ -110,6 +111,9 @@ meshsync_status msy_storage_note_erased(struct msy_storage *storage, uint64_t er
 
 /* All steps of meshsync_storage_sync(), including those for files. */
 meshsync_status msy_storage_visit(struct msy_storage *storage, meshsync_error *error);
+/* Visits, and removes whatever a backup of the storage has brought back of finished erasures. It
+ * needs the right to delete, and may leave the reason for a delay in state->erasure_delay. */
+meshsync_status msy_storage_erase_again(struct msy_storage *storage, meshsync_error *error);
 
 static inline bool msy_storage_is_full(meshsync_status status)
 {

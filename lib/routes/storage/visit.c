@@ -142,7 +142,8 @@ static meshsync_status visit_confirm_tags(const struct msy_storage *storage,
     const meshsync_status status = msy_packs_confirm_tags(packs, &none, &lack);
     return status == MESHSYNC_OK && lack.status == MESHSYNC_E_STATE &&
                    !storage->state->is_background
-               ? msy_fail_from(error, lack.status, &lack, "%s", lack.message)
+               ? msy_fail_because(error, lack.status, MESHSYNC_REASON_TAG_INCOMPLETE, "%s",
+                                  lack.message)
                : status;
 }
 
@@ -223,4 +224,25 @@ meshsync_status msy_storage_visit(struct msy_storage *storage, meshsync_error *e
     msy_storage_set_outcome(storage, &result);
     return status == MESHSYNC_OK ? status
                                  : msy_fail_from(error, status, &result, "%s", result.message);
+}
+
+meshsync_status msy_storage_erase_again(struct msy_storage *storage, meshsync_error *error)
+{
+    static const uint8_t nobody[32];
+    struct msy_packs *packs = NULL;
+    uint8_t device[32];
+    bool pending = false;
+    meshsync_status status = msy_storage_visit(storage, error);
+    /* A log that was rolled back lacks the acknowledgements, and perhaps the writers' tags. */
+    status = status == MESHSYNC_OK ? msy_storage_erasure_state(storage, &pending, device, error)
+                                   : status;
+    status = status == MESHSYNC_OK ? msy_packs_new(storage, &packs, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_packs_erase(packs, memcmp(device, nobody, sizeof device) == 0,
+                                 &storage->state->erasure_delay);
+    }
+    status = status == MESHSYNC_OK ? visit_erase_summary(packs) : status;
+    status = status == MESHSYNC_OK ? visit_renew_summary(storage, packs, error) : status;
+    msy_packs_free(packs);
+    return status;
 }
