@@ -389,7 +389,7 @@ static const struct cli_command commands[] = {
      cmd_storage_compact},
     {"storage repair", "SPACE", "Replace a damaged log, and upload lost files again",
      "Run 'content verify' first, which finds the damaged files. Use an up-to-date member,\n"
-     "because the repair deletes the objects of the log that it cannot read.\n",
+     "because the repair refuses to delete changes that its node lacks.\n",
      CLI_OPTIONS(CLI_OPT_VERBOSE), CLI_WRITES | CLI_CONTENTS | CLI_LONG_RUNNING, 1, 1,
      cmd_storage_repair},
     {"storage remove", "SPACE", "Stop using a space's storage, on all nodes", NULL,

@@ -88,7 +88,9 @@ enum msy_envelope_flag {
     MSY_KNOWN_SETTLED = 2,  /* It need not be read again. */
     MSY_KNOWN_REPLACED = 4, /* A durable envelope has replaced it. */
     MSY_KNOWN_DAMAGED = 8,
-    MSY_KNOWN_PLAIN = 16 /* See msy_log_note_is_plain(). */
+    MSY_KNOWN_PLAIN = 16, /* See msy_log_note_is_plain(). */
+    MSY_KNOWN_SPENT = 32, /* It is not applied, but nothing is lost if a repair deletes it. */
+    MSY_KNOWN_NEEDED = 64 /* It makes the log unusable, and may be the only copy of changes. */
 };
 
 struct msy_known_envelope {

@@ -131,6 +131,7 @@ static meshsync_status take_open(struct msy_log_reader *reader, struct msy_log_r
         const struct msy_known_key *key = msy_keys_find(&state->ledger, prefix);
         if (key == NULL) {
             reading->result = take_key_exists(state, prefix) ? MSY_TAKE_LOCKED : MSY_TAKE_DAMAGED;
+            reading->may_have_news = true; /* It may be intact, and its key object lost. */
             return status;
         }
         status = take_use_key(reader, key);
@@ -144,6 +145,8 @@ static meshsync_status take_open(struct msy_log_reader *reader, struct msy_log_r
     if (status == MESHSYNC_OK && msy_secret_equal(proof, reader->note.proof, sizeof proof)) {
         status = msy_buf_append(&reading->note, parcel->note.data, parcel->note.len);
     }
+    /* A later release may have written a signed note that this one cannot parse. */
+    reading->may_have_news = status != MESHSYNC_OK || reading->note.len > 0;
     return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
 }
 
@@ -199,6 +202,7 @@ static meshsync_status take_rest(struct msy_log_reader *reader, struct msy_log_r
     const bool awaits_tags =
         status == MESHSYNC_OK && msy_tag_any_awaited(view->log.txn, view->log.space);
     msy_relay_view_close(view);
+    reading->may_have_news = !has_base || !has_news;
     if (status != MESHSYNC_OK || reader->known->name.is_head == 0 || !has_base) {
         reading->result = reader->known->name.is_head != 0 ? MSY_TAKE_BASELESS
                           : has_news && has_base           ? MSY_TAKE_ABANDONED
@@ -244,6 +248,7 @@ static meshsync_status take_run(struct msy_log_reader *reader,
     reader->known = known;
     reader->fault = MSY_TAKE_UNREAD;
     reading->result = has_keys ? MSY_TAKE_DAMAGED : MSY_TAKE_LOCKED;
+    reading->may_have_news = !has_keys;
     msy_buf_reset(&reader->window);
     msy_buf_reset(&reading->note);
     meshsync_status status = has_keys ? take_open(reader, reading) : MESHSYNC_OK;
@@ -252,6 +257,7 @@ static meshsync_status take_run(struct msy_log_reader *reader,
     }
     if (reader->fault != MSY_TAKE_UNREAD) {
         reading->result = reader->fault;
+        reading->may_have_news |= reader->fault == MSY_TAKE_VANISHED && reading->note.len == 0;
         return MESHSYNC_OK;
     }
     return status;

@@ -22,6 +22,7 @@ enum msy_log_result {
 struct msy_log_reading {
     enum msy_log_result result;
     bool has_redactions, is_plain;
+    bool may_have_news;  /* Its note shows changes that this node lacks, or it cannot tell. */
     uint8_t sender[32];  /* Verified only if there is a note. */
     struct msy_buf note; /* An encoded struct msy_log_note, or empty. */
 };

@@ -360,9 +360,15 @@ static void scan_judge(const struct log_scan *scan, size_t index)
         return;
     } else if ((*flags & MSY_KNOWN_APPLIED) != 0) {
         *flags |= MSY_KNOWN_DAMAGED;
-    } else if (!state->view.member ||
-               (sender != NULL ? !sender->is_excluded : reading->result != MSY_TAKE_REFUSED)) {
-        scan_complain(scan, index); /* Only a device without access may be ignored. */
+    } else {
+        const bool is_ignored = /* Only a device without access may be. */
+            state->view.member &&
+            (sender != NULL ? sender->is_excluded : reading->result == MSY_TAKE_REFUSED);
+        *flags &= (uint8_t) ~(MSY_KNOWN_SPENT | MSY_KNOWN_NEEDED);
+        *flags |= !reading->may_have_news ? MSY_KNOWN_SPENT : is_ignored ? 0 : MSY_KNOWN_NEEDED;
+        if (!is_ignored) {
+            scan_complain(scan, index);
+        }
     }
 }
 

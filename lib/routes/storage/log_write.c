@@ -19,6 +19,11 @@
 #include "storage/log_read.h"
 #include "storage/merge_rule.h"
 
+/* A new snapshot skips this many generations. New nodes thus read it after the envelopes of writers
+ * that had yet to see it, whose tags they can compute only from the history. Such a writer may have
+ * moved that history into a full envelope of its own. */
+enum { POST_SNAPSHOT_GENERATIONS = 4096 };
+
 struct log_plan {
     bool replaces;
     size_t first; /* The first envelope of the ledger to replace. 0 makes the new one full. */
@@ -27,6 +32,7 @@ struct log_plan {
 struct log_post {
     struct msy_storage *storage;
     struct log_plan plan;
+    bool has_new_snapshot;
     struct msy_known_envelope known;
     struct msy_log_note note;
     uint8_t proof[MSY_NOTE_PROOF_BYTES];
@@ -95,6 +101,9 @@ static void post_name(struct log_post *post)
     for (size_t i = 0; i < list->len / sizeof *known; i++) {
         const uint32_t other = post_generation(&known[i]);
         generation = other < generation ? generation : other < UINT32_MAX ? other + 1 : other;
+    }
+    if (post->has_new_snapshot && generation < UINT32_MAX / 2) {
+        generation += POST_SNAPSHOT_GENERATIONS;
     }
     entropy.fill(entropy.user, post->known.name.id, sizeof post->known.name.id);
     msy_put_be32(post->known.name.id,
@@ -189,7 +198,8 @@ static meshsync_status post_send(struct msy_storage *storage, struct log_plan pl
 {
     const struct msy_storage_state *state = storage->state;
     const bool has_seals = state->view.seals != 0 && state->view.seals != state->ledger.held.seals;
-    struct log_post post = {.storage = storage, .plan = plan, .error = error};
+    struct log_post post = {
+        .storage = storage, .plan = plan, .has_new_snapshot = has_seals, .error = error};
     struct msy_buf *const buffers[] = {&post.part, &post.encoded, &post.acks, &post.tags, NULL};
     msy_note_init(&post.note.changes, storage->alloc);
     for (size_t i = 0; buffers[i] != NULL; i++) {
@@ -215,7 +225,8 @@ static bool post_replaces(const struct msy_storage *storage, const struct msy_kn
 {
     return (known->flags & MSY_KNOWN_APPLIED) != 0 ||
            (known->name.is_head != 0 && (post_has_erased(storage, known) ||
-                                         msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR)));
+                                         ((known->flags & MSY_KNOWN_SPENT) != 0 &&
+                                          msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR))));
 }
 
 /* Returns the first envelope that a merge should replace, or 0 if no merge is possible. */
@@ -278,11 +289,36 @@ static struct log_plan post_plan(const struct msy_storage *storage)
                          : (struct log_plan){.replaces = true, .first = post_find_merge(storage)};
 }
 
+/* A tag that the replica is still trying to compute may turn out to need the log's history too. */
+static bool post_lacks_tags(const struct msy_relay_view *view)
+{
+    return view->tags.len > 0 || msy_tag_any_awaited(view->log.txn, view->log.space);
+}
+
+/* Without such an envelope, the log would look whole, and a prune would delete its files too. */
+static meshsync_status post_check_needed(const struct msy_storage *storage, meshsync_error *error)
+{
+    const struct msy_buf *list = &storage->state->ledger.envelopes;
+    const struct msy_known_envelope *known = (const void *)list->data;
+    char name[MSY_LOG_NAME_BYTES];
+    for (size_t i = 0; i < list->len / sizeof *known; i++) {
+        if ((known[i].flags & MSY_KNOWN_NEEDED) != 0) {
+            msy_log_name_write(&known[i].name, name);
+            return msy_fail_because(error, MESHSYNC_E_STATE, MESHSYNC_REASON_ONLY_COPY,
+                                    "the storage's object %s may have changes that this node "
+                                    "lacks; let the other members sync, and repair again; to give "
+                                    "those changes up, first move that object away",
+                                    name);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 static meshsync_status post_may_compact(const struct msy_storage *storage, meshsync_error *error)
 {
     const struct msy_storage_state *state = storage->state;
     const meshsync_status unusable = state->unusable.status;
-    if (unusable != MESHSYNC_OK && (unusable == MESHSYNC_E_REFUSED ||
+    if (unusable != MESHSYNC_OK && (unusable != MESHSYNC_E_STORE_CORRUPT ||
                                     !msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR))) {
         return msy_fail_from(error, unusable, &state->unusable, "%s", state->unusable.message);
     }
@@ -291,10 +327,11 @@ static meshsync_status post_may_compact(const struct msy_storage *storage, meshs
             error, MESHSYNC_E_REFUSED,
             "only a confirmed member with the delete right can replace the storage's log");
     }
-    return state->view.tags.len == 0 ? MESHSYNC_OK
-                                     : msy_fail(error, MESHSYNC_E_STATE,
-                                                "this node lacks the data of a tag; replace the "
-                                                "storage's log on another member");
+    return !post_lacks_tags(&state->view)
+               ? post_check_needed(storage, error)
+               : msy_fail(error, MESHSYNC_E_STATE,
+                          "this node lacks the data of a tag; replace the "
+                          "storage's log on another member");
 }
 
 /* Deletes part 0 first. If the deletion is interrupted, readers then see that the rest is garbage,
@@ -330,23 +367,6 @@ static meshsync_status post_delete_replaced(struct msy_storage *storage, meshsyn
     return status;
 }
 
-static void post_mark_replaced(const struct msy_storage *storage, struct msy_known_envelope *known)
-{
-    if (!post_replaces(storage, known)) {
-        return;
-    }
-    if ((known->flags & (MSY_KNOWN_APPLIED | MSY_KNOWN_REPLACED)) == 0 &&
-        msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR)) {
-        char name[MSY_LOG_NAME_BYTES];
-        msy_log_name_write(&known->name, name);
-        msy_log_write(&storage->space->node->log, MSY_LOG_WARN, "packs",
-                      "the repair deletes %s, which this node could never read; let the other "
-                      "members sync before you prune, so that its changes return",
-                      name);
-    }
-    known->flags |= MSY_KNOWN_REPLACED | MSY_KNOWN_SETTLED;
-}
-
 meshsync_status msy_storage_log_write(struct msy_storage *storage, meshsync_error *error)
 {
     MSY_ASSERT(storage->state->has_read && storage->may_write);
@@ -371,13 +391,15 @@ meshsync_status msy_storage_log_write(struct msy_storage *storage, meshsync_erro
     MSY_ASSERT(!compacts || state->ledger.envelopes.len > count * sizeof *known ||
                state->view.tips.count == 0 || plan.first > 0);
     for (size_t i = plan.first; compacts && i < count; i++) {
-        post_mark_replaced(storage, &known[i]);
+        known[i].flags |=
+            post_replaces(storage, &known[i]) ? MSY_KNOWN_REPLACED | MSY_KNOWN_SETTLED : 0;
     }
     state->wants_compaction = false;
     state->has_compacted = state->has_compacted || (compacts && plan.first == 0);
     /* A new node cannot compute a simultaneous tag from a snapshot, but only from the replaced
      * envelopes. They therefore stay until the read after this upload has found no such tag. */
-    if (!(compacts && state->view.seals != 0 && state->uploads > 0) && state->view.tags.len == 0) {
+    if (!(compacts && state->view.seals != 0 && state->uploads > 0) &&
+        !post_lacks_tags(&state->view)) {
         status = post_delete_replaced(storage, error);
     }
     status = status == MESHSYNC_OK && compacts ? msy_keys_compact(storage, error) : status;

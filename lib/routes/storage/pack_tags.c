@@ -116,6 +116,10 @@ static meshsync_status promise_offer_data(const struct promise_check *check)
     if (status != MESHSYNC_OK || known == seals) {
         return status;
     }
+    /* A push on this node may have chosen an earlier state, which it has yet to tag. */
+    if (check->promises.len == 0 && !packs->storage->state->is_workcopy) {
+        return status;
+    }
     if (check->promises.len > 0) {
         status = msy_storage_step(packs->storage, promise_offer, &check->promises, packs->error);
     }
@@ -224,7 +228,7 @@ static void promise_complain(struct promise_check *check, const char *name, cons
     } else {
         (void)msy_fail(check->lack, MESHSYNC_E_STATE,
                        "the tag \"%.40s\" cannot be pulled, because the storage lacks %s%s, as "
-                       "after a prune; put the files back and push, or delete the tag",
+                       "after a prune; put the files back and push, or delete the tag and prune",
                        name, file, more);
     }
 }
