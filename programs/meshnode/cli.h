@@ -17,7 +17,7 @@ enum cli_exit {
     CLI_EXIT_UNREACHABLE = 3, /* No node is running, or a peer does not respond. */
     CLI_EXIT_STORE = 4,
     CLI_EXIT_REFUSED = 5,
-    CLI_EXIT_INCOMPLETE = 6 /* A backup or bundle is usable, but lacks something. */
+    CLI_EXIT_INCOMPLETE = 6 /* The command has done its work, but some data is lacking. */
 };
 
 enum cli_option {

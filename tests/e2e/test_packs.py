@@ -155,7 +155,8 @@ def verifying(checks, bucket):
         checks.that(answer.code > 0 and re.search(r"files/lost, in .*v1", answer.err)
                     and "spared" not in answer.err and "v2" not in answer.err, line, answer)
     ada.must("tag", "d", "v2", "--check")
-    checks.that("files/lost" in ada.must("push", "d").err and is_sick(ada), "other versions")
+    answer = ada.run("push", "d")
+    checks.that(answer.code == 6 and "files/lost" in answer.err and is_sick(ada), "a push", answer)
     ada.must("prune", "d", "--keep", "1", "--grace", "0s", "--yes")
     bucket.objects[pack] = good
     ada.must("content", "verify", "d")
@@ -216,7 +217,11 @@ def small_objects(checks, bucket):
     ada.must("tag", "d", "late", "--at", "main")
     name = max(bucket.names("log/"))
     flip(bucket, name, len(bucket.objects[name]) - 2)
-    checks.that(name in heir.must("storage", "repair", "d").err, "a repair names what it gives up")
+    answer = heir.run("storage", "repair", "d")
+    checks.that(answer.code == 5 and name in answer.err and name in bucket.objects,
+                "a repair keeps the trace of changes that it lacks", answer)
+    del bucket.objects[name]
+    heir.must("storage", "repair", "d")
 
 
 def syncing(checks, bucket):
@@ -302,12 +307,102 @@ def other_versions(checks, bucket):
     job.must("clone", key, "d", "--at", "v1")
     checks.that(job.tree("d") == files, "the push has copied the readable file")
     del bucket.objects[max(bucket.names("packs/"), key=lambda name: len(bucket.objects[name]))]
-    answer = ada.must("push", "d")
-    checks.that("other versions cannot be pulled" in answer.err and "v1" in answer.err
-                and is_sick(ada), "a deleted pack is noticed", answer)
+    for _ in range(2):
+        ada.write("d/new", noise(9000))
+        answer = ada.run("push", "d", "--json")
+        checks.that(answer.code == 6 and "cannot be pulled" in answer.err and is_sick(ada)
+                    and answer.error()["versions"][0]["id"] in ada.text("d.mesh"), "a lost pack",
+                    answer)
+    job.write("d.mesh", ada.text("d.mesh"))
+    job.env["MESHNODE_KEY"] = key
+    checks.that(pull_again(job).code == 0 and job.tree("d") == ada.tree("d"), "is no obstacle")
     ada.must("tag", "d", "v1", "--delete")
     ada.must("prune", "d", "--keep", "1", "--yes")
-    checks.that("other versions" not in ada.must("push", "d").err and not is_sick(ada), "given up")
+    checks.that("cannot be" not in ada.must("push", "d").err and not is_sick(ada), "given up")
+
+
+def other_copies(checks, bucket):
+    """A push fails to check the earlier versions, and then repairs them from any working copy."""
+    ada, _, _ = pushed(bucket, files := {"a": noise(9000)})
+    ada.write("second/d.mesh", ada.text("d.mesh"))
+    ada.must("pull", "d", cwd="second")
+    (pack,) = bucket.names("packs/")
+    ada.write("d/a", noise(9000))
+    ada.must("push", "d")
+    del bucket.objects[pack]
+    bucket.is_read_only = True
+    answer = ada.run("push", "d")
+    checks.that(answer.code == 6 and "push again" in answer.err, "a failed repair", answer)
+    bucket.is_read_only = False
+    ada.must("push", "d")
+    answer = ada.run("content", "verify", "d")
+    checks.that(answer.code == 0 and ada.tree("second/d") == files, "repaired", answer)
+
+
+def undelivered(checks, bucket):
+    """Without a storage, a lost version does not hold up a new one that replaces its file."""
+    ada, bob = bucket.machine("ada"), bucket.machine("bob")
+    ada.write("d/a", noise(9000))
+    ada.must("push", "d")
+    bob.must("clone", ada.serve("d", "--write")[1], "d")
+    bob.must("content", "clean", "d")
+    bob.write("d/b", "1")
+    lost = bob.must("push", "d", "--offline", "--detach", "--json").one()["version"]
+    for member in ada, bob:
+        member.write("d/a", noise(7000))
+    ada.must("push", "d")
+    ada.must("prune", "d", "--keep", "1", "--yes")
+    answer = bob.run("push", "d", "--detach", "--timeout", "2s")
+    checks.that(answer.code == 6 and f"{lost} --delete" in answer.err
+                and lost not in bob.text("d.mesh"), "the new version is pinned", answer)
+    bob.must("tag", "d", lost, "--delete")
+    bob.must("push", "d", "--detach")
+
+
+def outdated_repair(checks, bucket):
+    """A repair keeps an intact envelope whose base or key is lost, and deletes mere noise."""
+    ada, bob, ticket = pushed(bucket, {"a": noise(9000)})
+    cy = bucket.machine("cy")
+    for member in bob, cy:
+        member.must("clone", ticket, "d")
+    ada.must("pull", "d")
+    for prefix in "log/", "keys/":
+        before = set(bucket.objects)
+        if prefix == "keys/":  # This makes a new key.
+            bob.must("access", "revoke", "d", cy.must("id", "--json").one()["id"], "--keep-tickets")
+        else:
+            bob.must("tag", "d", "base", "--at", "main")
+        lost = set(bucket.names(prefix)) - before
+        bob.write("d/a", noise(9000))
+        bob.must("push", "d")
+        for name in lost:
+            del bucket.objects[name]
+        kept = set(bucket.names("log/"))
+        answer = ada.run("storage", "repair", "d")
+        checks.that(answer.code == 5 and kept <= bucket.objects.keys(), f"lost {prefix}", answer)
+        bob.must("storage", "sync", "d")
+        bucket.objects[junk := f"log/{'0' * 40}h00000000"] = noise(999)
+        ada.must("storage", "repair", "d")
+        ada.must("pull", "d", "--at", "main")
+        checks.that(ada.tree("d") == bob.tree("d") and junk not in bucket.objects, "repaired")
+        if prefix == "log/":
+            ada.must("access", "grant", "d", bob.must("id", "--json").one()["id"], "admin")
+        bob.must("pull", "d")
+
+
+def revoking_unseen(checks, bucket):
+    """A revocation without a sync excludes the versions that its node lacks, as in any space."""
+    ada, _, ticket = pushed(bucket, files := {"a": noise(999)})
+    for option in "--offline", "--stolen":
+        thief = bucket.machine(option.strip("-"))
+        thief.must("clone", ticket, "d")
+        ada.must("pull", "d")
+        thief.write("d/a", noise(999))
+        thief.must("push", "d")
+        ada.must("access", "revoke", "d", thief.must("id", "--json").one()["id"], option,
+                 "--keep-tickets")
+        ada.must("pull", "d", "--at", "main")
+        checks.that(ada.tree("d") == files, option)
 
 
 def damaged_node(checks, bucket):
@@ -357,11 +452,12 @@ def removing(checks, bucket):
 def reinstating(checks, bucket):
     ada, bob, ticket = pushed(bucket, {"a": noise(999)})
     bob.must("clone", ticket, "d")
+    cy, device = bucket.machine("cy"), bob.must("id", "--json").one()["id"]
+    cy.must("clone", ticket, "d")
     ada.must("storage", "sync", "d")
     bob.write("d/b", noise(9999))
     bob.must("push", "d", "--tag", "late")
-    cy, device = bucket.machine("cy"), bob.must("id", "--json").one()["id"]
-    cy.must("clone", ticket, "d")
+    cy.must("pull", "d", "--at", "late")
     ada.must("access", "revoke", "d", device, "--stolen")
     cy.must("prune", "d", "--keep", "1", "--grace", "0s", "--yes")
     ada.must("prune", "d", "--keep", "1", "--grace", "0s", "--yes")
@@ -414,8 +510,9 @@ def any_space(checks, bucket):
 
 def test(checks):
     for case in (costs, resuming, damage, reporting, verifying, small_objects, syncing,
-                 restored_backup, keys_and_log, archived_news, other_versions, damaged_node,
-                 removing, reinstating, revoking, any_space):
+                 restored_backup, keys_and_log, archived_news, other_versions, other_copies,
+                 undelivered, outdated_repair, damaged_node, removing, reinstating, revoking,
+                 revoking_unseen, any_space):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("packs") as place, Bucket(place) as bucket:
                 case(checks, bucket)

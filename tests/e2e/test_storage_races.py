@@ -5,13 +5,15 @@ version. `--all` pauses and kills each command at every request, and `--seeds A 
 
 import itertools
 import json
+import os
 import random
 import re
 import shutil
 import sys
+from pathlib import Path
 
 from stepped_bucket import URL, Actor, Bucket
-from support import Place, main
+from support import Place, main, until
 
 PRUNE = "prune", "d", "--keep", "1", "--grace", "0s", "--yes"
 
@@ -69,6 +71,16 @@ class Team:
         self.confirmed |= versions
         self.read(self.reader, versions, what)
 
+    def end_with_jobs(self, what, *actors):
+        """A job has no history of its own, so it also depends on what remains of the log."""
+        for actor in actors:
+            actor.run()
+        for tag, (pusher, files) in self.due.items():
+            if pusher and pusher[1].code == 0:
+                self.job.write("d.mesh", pusher[0].text("d.mesh"))
+                self.read(self.job, {tag: files}, f"{what}, for a job")
+        self.end(what, *actors)
+
     def read(self, member, versions, what):
         for tag, files in versions.items():
             shutil.rmtree(member.home / "d", ignore_errors=True)
@@ -96,10 +108,13 @@ class Team:
         self.end(what, *others)
         tagger.run()
         if fails is not None:
-            self.checks.equal(tagger.code != 0, fails, f"{what}: {tagger.errors}")
+            self.checks.equal(tagger.code, 6 if fails else 0, f"{what}: {tagger.errors}")
         if tagger.code != 0:
             if not fails and self.tag not in self.dan.must("tag", "d").out:
-                return  # The tagger saw the prune first, or was killed before it made the tag.
+                # The tagger saw the prune first, or was killed before it made the tag.
+                self.checks.that(any(actor.code for actor in others)
+                                 or self.old not in self.dan.must("log", "d").out, f"{what}: listed")
+                return
             self.checks.that(tagger.code == -9 or f'"{self.tag}"' in tagger.errors, what,
                              tagger.errors)
             self.dan.must("push", "d", "--detach")
@@ -136,21 +151,98 @@ def known_races(team):
     team.end("the push obeys markers", push, prune)
 
 
+def after(actor, *requests):
+    """Runs an actor until it is about to make the last of these requests."""
+    for number, request in enumerate(requests):
+        assert (number == 0 or actor.run(1)) and actor.run(until=request), (actor.words, request)
+    return actor
+
+
+def first_snapshot(team):
+    """The log is replaced while the snapshot is on its way, as a push does at every eighth
+    envelope. Only that replacement has the history of the new version."""
+    team.begin()
+    push = after(team.push(), "PUT log/")
+    prune = after(team.prune(), "PUT log/", "PUT log/")
+    team.end_with_jobs("the history moves to a later envelope", push, team.compact(), prune)
+
+
+def reused_packs(team):
+    """The push counts on a pack that the prune deletes, and both are interrupted."""
+    for deleting in "DELETE retired/", "DELETE index/":
+        team.begin()
+        push = after(team.push(), "PUT index/")
+        prune = after(team.prune(), "DELETE packs/")
+        after(push, "PUT log/", "LIST retired/")
+        after(prune, deleting)
+        team.end_with_jobs(f"a push lists the markers before {deleting}", push, prune)
+
+    team.begin()
+    push = after(team.push(), "PUT log/", "LIST retired/", "LIST packs/")
+    team.end_with_jobs("a whole prune runs between two listings", team.prune(), push)
+
+    team.begin()
+    push = after(team.push(), "PUT index/")
+    first = after(team.prune(), "DELETE packs/")
+    after(push, "PUT log/", "PUT packs/")
+    second = after(team.prune(team.dan), "DELETE packs/")
+    team.end_with_jobs("two prunes know different references", first, push, second)
+
+
+def log_races(team):
+    """The prune's second envelope is its snapshot, from which no job can compute the version."""
+    team.begin()
+    push = after(team.push(), "PUT log/")
+    prune = after(team.prune(), "PUT log/", "PUT log/", "DELETE log/")
+    team.end_with_jobs("a push follows the prune's last read", push, prune)
+
+    team.begin()
+    push = after(team.push(), "PUT log/", "LIST log/")
+    prune = after(team.prune(), "PUT log/", "PUT log/")
+    team.end_with_jobs("a snapshot falls between an envelope and its read", prune, push)
+
+    team.begin()
+    push = after(team.push(), "PUT log/")
+    prune = after(team.prune(), "PUT log/", "PUT log/")
+    push.run()
+    after(prune, "PUT log/", "LIST log/").kill()
+    team.end_with_jobs("another member compacts what a killed prune leaves", team.compact())
+
+
+def snapshot_during_a_commit(team):
+    """A running node learns of a snapshot after the push has chosen the state that it will tag."""
+    team.begin()
+    member = team.bucket.machine("eve")
+    member.must("clone", team.ticket, "d")
+    node = member.start("run", "--listen", "127.0.0.1:0")
+    assert until(lambda: (member.home / "meshnode-data/control.sock").exists(), 60)
+    pipe = member.home / ".meshwork/d/undelivered"  # The push opens it just before it tags.
+    os.mkfifo(pipe)
+    files = team.fill(member, "late")
+    push = member.start("push", "d", "--detach", "--tag", "late")
+    assert until(lambda: member.run("get", "d", "files", "late", "--file", "got").code == 0, 60)
+    member.must("storage", "sync", "d")
+    team.fill(team.ada, "newer")
+    team.ada.must("push", "d")
+    prune = after(team.prune(), "PUT log/", "PUT log/")
+    member.run("storage", "sync", "d")  # Otherwise it would install the snapshot, and refuse.
+    prune.run()
+    member.run("storage", "sync", "d")
+    pipe.read_bytes()
+    team.checks.equal(push.process.wait(120), 0, Path(push.log).read_text())
+    node.stop()
+    team.job.write("d.mesh", member.text("d.mesh"))
+    team.read(team.job, {"late": files}, "a job after a snapshot during a commit")
+
+
 def pushes_beside_a_snapshot(team):
     """The prune learns of the pushes only after it has uploaded its snapshot. The spared history
     makes the log long enough to be replaced again."""
     for _ in range(2):  # The second snapshot replaces the first.
         team.begin()
-        prune = team.prune()
-        assert prune.run(until="PUT log/") and prune.run(1) and prune.run(until="PUT log/")
-        for member in team.bob, team.cy:
-            team.push(member).run()
-        prune.run()
-        for member in team.bob, team.cy:
-            tag = f"{member.home.name}{team.round}"
-            team.job.write("d.mesh", member.text("d.mesh"))
-            team.read(team.job, {tag: team.due[tag][1]}, "a job beside a snapshot")
-        team.end("pushes beside a snapshot", prune)
+        pushes = [after(team.push(member), "PUT log/") for member in (team.bob, team.cy)]
+        prune = after(team.prune(), "PUT log/", "PUT log/")
+        team.end_with_jobs("pushes beside a snapshot", *pushes, prune)
 
 
 def tag_races(team):
@@ -166,6 +258,12 @@ def tag_races(team):
     assert tagger.run(until="PUT log/") and prune.run(until="DELETE packs/")
     tagger.run()
     team.end_old("the tagger obeys markers", tagger, prune, fails=False)
+
+    team.begin_old()
+    prune, tagger = team.prune(), team.tagger()
+    assert tagger.run(until="LIST index/") and tagger.run(1) and tagger.run(until="LIST index/")
+    prune.run()
+    team.end_old("the packs go after the tag is written", tagger, prune, fails=False)
 
     for is_edited in False, True:  # An unedited working copy replaces the packs.
         team.begin_old()
@@ -203,7 +301,8 @@ def offline_tags(team):
     team.ada.must(*PRUNE)
     checks.that(dan.run("push", "d", "--detach").code != 0, "a tag whose files are nowhere")
     dan.must("tag", "d", team.tag, "--delete")
-    checks.that(team.old in dan.must("push", "d", "--detach").err, "a delivered version is noted")
+    answer = dan.run("push", "d", "--detach")
+    checks.that(answer.code == 6 and team.old in answer.err, "its version is lost too", answer)
     dan.must("tag", "d", team.old, "--delete")
 
     for is_given_up in False, True:
@@ -215,8 +314,8 @@ def offline_tags(team):
         team.ada.must(*PRUNE)
         for _ in range(2):
             answer = dan.run(*push)
-            checks.that(answer.code > 0 and f"tag PATH {lost} --delete" in answer.err
-                        and "held by" not in answer.err, "an offline version is lost", answer)
+            checks.that(answer.code == 6 and f"tag PATH {lost} --delete" in answer.err
+                        and lost not in dan.text("d.mesh"), "an offline version is lost", answer)
         checks.that("storage is damaged" in dan.run("doctor").out, "doctor knows")
         if is_given_up:
             dan.must("tag", "d", lost, "--delete")
@@ -287,19 +386,21 @@ def mixed(team, seed):
         actor = chance.choice(running)
         if actor.run(chance.choice((1, 2, 3, 5, 8, 13))) and chance.random() < 0.08:
             actor.kill()
-    team.end(f"seed {seed}", *actors)
+    team.end_with_jobs(f"seed {seed}", *actors)
 
 
 def test(checks):
     with Place("races") as place, Bucket(place) as bucket:
         team = Team(checks, bucket)
         for scene in ((tag_at_every_request, every_request) if "--all" in sys.argv
-                      else (known_races, pushes_beside_a_snapshot, tag_races, offline_tags,
-                            unrenewed_tags)):
+                      else (first_snapshot, known_races, reused_packs, log_races,
+                            pushes_beside_a_snapshot, tag_races, offline_tags, unrenewed_tags)):
             scene(team)
         for seed in range(*map(int, sys.argv[-2:])) if "--seeds" in sys.argv else range(3):
             mixed(team, seed)
         team.finish()
+    with Place("races") as place, Bucket(place) as bucket:  # Its member needs all the history.
+        snapshot_during_a_commit(Team(checks, bucket))
 
 
 if __name__ == "__main__":

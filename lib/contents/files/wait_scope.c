@@ -49,8 +49,10 @@ static bool scope_rewind(meshsync_snapshot *snapshot, const struct msy_wait_scop
     return is_readable;
 }
 
+/* `only`, unless it is NULL, is the one content that counts. */
 static bool scope_needs_place(struct msy_files_space *own, struct msy_view *view,
-                              const struct msy_cstore_place *place, bool is_local)
+                              const struct msy_cstore_place *place,
+                              const struct msy_content_root *only, bool is_local)
 {
     struct msy_reference reference;
     struct msy_cstore_info info;
@@ -59,6 +61,9 @@ static bool scope_needs_place(struct msy_files_space *own, struct msy_view *view
     meshsync_status status = msy_view_get(view, place->collection, place->path, &entry, NULL);
     while (status == MESHSYNC_OK &&
            (status = msy_references_next(view, &entry, &index, &reference)) == MESHSYNC_OK) {
+        if (only != NULL && msy_root_compare(only, &reference.root) != 0) {
+            continue;
+        }
         if (!is_local || msy_cstore_info(own->store, &reference.root, &info) != MESHSYNC_OK ||
             !info.is_complete || info.is_queued) {
             return true;
@@ -84,8 +89,11 @@ static bool scope_needs_in(struct msy_files_space *own, meshsync_bytes collectio
         if (!is_whole && !is_local && msy_policy_rule(own, &use.place, root->size).is_ignored) {
             continue;
         }
+        /* Nor is it about the files that other tags have at the same paths. */
+        const struct msy_content_root *only =
+            !is_whole && !is_local && use.replaced_ms != 0 ? root : NULL;
         is_needed = (is_whole || msy_bytes_equal(use.place.collection, collection)) &&
-                    (view == NULL || scope_needs_place(own, view, &use.place, is_local));
+                    (view == NULL || scope_needs_place(own, view, &use.place, only, is_local));
     }
     return status != MESHSYNC_E_END;
 }

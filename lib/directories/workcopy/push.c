@@ -240,7 +240,8 @@ static meshsync_status push_restock(void *user)
 static meshsync_status push_deliver(struct msy_wc_push *push, bool is_required)
 {
     const struct msy_wc_delivery delivery = {&push->base,       &push->files, is_required,
-                                             push->has_backlog, push_restock, push};
+                                             push->has_backlog, push_restock, push,
+                                             &push->others};
     return msy_wc_deliver(push->call, &delivery);
 }
 
@@ -629,7 +630,10 @@ static meshsync_status push_conclude(struct msy_wc_push *push)
     }
     msy_wc_note_heads(call, &push->heads);
     *call->error = outcome;
-    return status;
+    return status == MESHSYNC_OK && push->others.status != MESHSYNC_OK
+               ? msy_fail_because(call->error, MESHSYNC_E_STATE, MESHSYNC_REASON_SYNC_INCOMPLETE,
+                                  "%s", push->others.message)
+               : status;
 }
 
 static meshsync_status push_steps(struct msy_wc_push *push, const char *path)

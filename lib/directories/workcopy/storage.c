@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "api/check_arguments.h"
 #include "bucket/bucket.h"
@@ -429,20 +430,21 @@ meshsync_status msy_wc_storage_supply(struct msy_wc_call *call, const struct msy
     return status == MESHSYNC_OK && lacks ? storage_check_supplied(call, files) : status;
 }
 
-/* The version is whole now, but damage may also concern versions that were delivered earlier. Those
- * that cannot be repaired do not fail this push: a team may have archived them on purpose. */
-static meshsync_status storage_repair_others(struct msy_wc_call *call)
+/* The version is whole now, but damage may also concern versions that were delivered earlier. */
+static meshsync_status storage_repair_others(struct msy_wc_call *call, meshsync_error *others)
 {
     const meshsync_status status = /* Only a prepared session has listed the packs. */
         call->storage.is_prepared ? msy_packs_repair(call->storage.packs) : MESHSYNC_OK;
-    if (status == MESHSYNC_E_CANCELLED) {
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
         return status;
     }
-    if (status == MESHSYNC_E_STORE_CORRUPT) {
-        msy_wc_note(call, "other versions cannot be pulled: %s; or else delete their tags",
-                    call->error->message);
-    } else if (status != MESHSYNC_OK) {
-        msy_wc_note(call, "other versions could not be checked: %s", call->error->message);
+    (void)unlinkat(call->record.dir_fd, STORAGE_STAMP_NAME, 0); /* The next push checks again. */
+    if (others->status == MESHSYNC_OK) {
+        (void)msy_fail(others, status, "%s%s",
+                       status == MESHSYNC_E_STORE_CORRUPT
+                           ? ""
+                           : "other versions may be incomplete, so push again: ",
+                       call->error->message);
     }
     msy_error_clear(call->error);
     return MESHSYNC_OK;
@@ -552,7 +554,6 @@ meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
     struct msy_wc_listing recorded = {.count = 0};
     const struct msy_wc_listing *files = delivery->files;
     const char *confirmed = NULL;
-    meshsync_error lack = {.status = MESHSYNC_OK};
     meshsync_status status = MESHSYNC_OK;
     if (files->count == 0) {
         bool is_exact = false;
@@ -567,12 +568,14 @@ meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
         confirmed = delivery->version->ref.name;
         status = storage_confirm(call, confirmed, files);
     }
-    msy_wc_listing_fini(&recorded);
-    status = status == MESHSYNC_OK ? storage_confirm_tags(call, confirmed, &lack) : status;
-    if (status == MESHSYNC_OK && lack.status == MESHSYNC_E_STATE) {
-        return msy_fail_from(call->error, lack.status, &lack, "%s", lack.message);
+    status =
+        status == MESHSYNC_OK ? storage_confirm_tags(call, confirmed, delivery->others) : status;
+    if (status == MESHSYNC_OK && delivery->others->status != MESHSYNC_OK && confirmed == NULL) {
+        status =
+            storage_confirm(call, delivery->version->ref.name, files); /* It may be this one. */
     }
-    status = status == MESHSYNC_OK ? storage_repair_others(call) : status;
+    msy_wc_listing_fini(&recorded);
+    status = status == MESHSYNC_OK ? storage_repair_others(call, delivery->others) : status;
     if (status == MESHSYNC_OK && msy_packs_uploaded_bytes(storage->packs) > 0) {
         status = storage_merge(call);
     }

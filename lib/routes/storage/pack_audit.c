@@ -15,6 +15,7 @@
 #include "storage/pack_index.h"
 #include "storage/pack_marks.h"
 #include "storage/pack_read.h"
+#include "storage/pack_send.h"
 #include "storage/pack_write.h"
 #include "storage/state.h"
 
@@ -35,7 +36,7 @@ struct audit {
     const char *tag;             /* NULL for the current state and all tags. */
     struct msy_files_space *own; /* Set while this node has changes that await their upload. */
     struct msy_buf wants;        /* A want's `tag` is 1 + its position among the lost files. */
-    uint64_t lost;
+    uint64_t lost, lost_tagged;
     const char *version; /* The one that is being searched, and its number. */
     uint32_t version_number;
     struct audit_file files[AUDIT_LINES_MAX];
@@ -185,6 +186,22 @@ static uint64_t audit_drop_supplied(struct audit *audit)
     return fingerprint;
 }
 
+/* Another working copy on this machine may still be at an earlier version. */
+static meshsync_status audit_add_working(struct audit *audit)
+{
+    struct msy_buf roots;
+    (void)audit_drop_supplied(audit);
+    const struct msy_pack_want *wants = (const void *)audit->wants.data;
+    meshsync_status status = MESHSYNC_OK;
+    msy_buf_init(&roots, audit->packs->alloc, MSY_PACK_LIST_BYTES_MAX);
+    for (size_t i = 0; i < audit->wants.len / sizeof *wants && status == MESHSYNC_OK; i++) {
+        status = msy_buf_append(&roots, &wants[i].root, sizeof wants[i].root);
+    }
+    status = status == MESHSYNC_OK ? msy_packs_add_working(audit->packs, &roots) : status;
+    msy_buf_fini(&roots);
+    return status;
+}
+
 /* Each push would otherwise repeat the failed reads. A sync does, in case a pack was restored. */
 static meshsync_status audit_salvage(struct audit *audit)
 {
@@ -217,6 +234,7 @@ static meshsync_status audit_repair(struct audit *audit)
     for (size_t i = 0; i < audit->wants.len / sizeof *wants && status == MESHSYNC_OK; i++) {
         status = msy_packs_unless_lost(packs, msy_packs_add_stored(packs, &wants[i].root));
     }
+    status = status == MESHSYNC_OK ? audit_add_working(audit) : status;
     status = status == MESHSYNC_OK ? audit_salvage(audit) : status;
     if (status == MESHSYNC_OK && !msy_packs_are_flushed(packs)) {
         status = msy_packs_flush(packs);
@@ -274,13 +292,14 @@ static meshsync_status audit_name_all(struct audit *audit)
         status = msy_references_unreadable(status) ? MESHSYNC_OK : status;
     }
     msy_free(audit->packs->alloc, tag, sizeof *tag);
+    audit->lost_tagged = audit->lost;
     return status == MESHSYNC_E_END ? audit_scan(audit, NULL) : status;
 }
 
-static meshsync_status audit_fail(const struct audit *audit, bool lists)
+static meshsync_status audit_fail(const struct audit *audit)
 {
     const struct msy_packs *packs = audit->packs;
-    for (size_t i = 0; lists && i < msy_files_min(audit->lost, AUDIT_LINES_MAX); i++) {
+    for (size_t i = 0; i < msy_files_min(audit->lost, AUDIT_LINES_MAX); i++) {
         const struct audit_file *file = &audit->files[i];
         char more[32] = "";
         if (file->more_versions > 0) {
@@ -295,6 +314,19 @@ static meshsync_status audit_fail(const struct audit *audit, bool lists)
                     "%.44s; sync or push on a device that has %s, or restore the storage's objects",
                     audit->lost, audit->lost == 1 ? "" : "s", audit->files->name,
                     audit->files->versions, audit->lost == 1 ? "it" : "them");
+}
+
+/* A push names one version, which the user can give up, and leaves the list to a verification. */
+static meshsync_status audit_fail_push(const struct audit *audit)
+{
+    const struct audit_file *file = audit->files;
+    const int len = (int)strcspn(file->versions, ",");
+    return msy_fail(audit->packs->error, MESHSYNC_E_STORE_CORRUPT,
+                    "version %.*s cannot be pulled, because the storage lacks %.32s%s; push or "
+                    "sync from a copy that has it, or else prune it or delete its tags; 'meshnode "
+                    "content verify PATH' lists all",
+                    len < 32 ? len : 32, file->versions, file->name,
+                    audit->lost_tagged > 1 ? " and more" : "");
 }
 
 enum audit_mode { AUDIT_JUDGES, AUDIT_READS, AUDIT_REPAIRS };
@@ -319,8 +351,9 @@ static meshsync_status audit_run(struct msy_packs *packs, const char *tag, enum 
     if (status == MESHSYNC_OK && (audit->lost > 0 || tag == NULL)) {
         msy_packs_health_set(packs, audit->lost > 0 ? MSY_PACKS_LACKING : MSY_PACKS_WHOLE);
     }
-    if (status == MESHSYNC_OK && audit->lost > 0) { /* A push does not list other versions. */
-        status = audit_fail(audit, mode != AUDIT_REPAIRS);
+    /* The current state of a pushed path is no version, and the next new one replaces it. */
+    if (status == MESHSYNC_OK && (mode == AUDIT_REPAIRS ? audit->lost_tagged : audit->lost) > 0) {
+        status = mode == AUDIT_REPAIRS ? audit_fail_push(audit) : audit_fail(audit);
     }
     msy_buf_fini(&audit->wants);
     msy_free(packs->alloc, audit, sizeof *audit);

@@ -6,8 +6,8 @@
 #include "storage/pack_map.h"
 
 /* Ends a push, whose map is refreshed. If that gives a reason for doubt, it uploads the files
- * without a sound copy from this node, or from what is left of their packs. Returns
- * E_STORE_CORRUPT, and names a file, if any remain. */
+ * without a sound copy from this node, its working copies, or what is left of their packs. Returns
+ * E_STORE_CORRUPT, and names a version, if any stays incomplete. */
 meshsync_status msy_packs_repair(struct msy_packs *packs);
 /* Ends a sync: audits the storage if this node has a reason to doubt it. */
 meshsync_status msy_packs_audit_sync(struct msy_storage *storage, meshsync_error *error);

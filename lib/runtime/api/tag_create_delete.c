@@ -252,6 +252,7 @@ struct tag_spec {
     meshsync_tag_result *result; /* Has the files that the tag would lack. */
     bool is_anyway;
     uint64_t secured_lsn; /* Unless 0, the current version ends here. Later files have no copy. */
+    bool *renews;         /* Unless NULL, set if the change also writes a pushed version's tag. */
 };
 
 /* In a version 3 space, lists the excluded changes up to LSN `last`. */
@@ -363,6 +364,11 @@ static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *t
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (spec->renews != NULL) {
+        struct msy_intent renewal;
+        size_t at = 0;
+        *spec->renews = msy_request_next(&draft->others, &at, &renewal);
+    }
     start = msy_buf_begin(out);
     (void)msy_mp_put_bin(out, msy_bytes(digest, sizeof digest));
     (void)msy_mp_put_str(out, msy_key_name(spec->note));
@@ -437,6 +443,8 @@ static meshsync_status tag_create(meshsync_space *handle, struct tag_spec spec,
 {
     meshsync_space *space = NULL;
     meshsync_error inner = {.status = MESHSYNC_OK};
+    bool renews = false;
+    spec.renews = &renews;
     spec.token = &spec.result->token;
     spec.note = spec.note == NULL ? "" : spec.note;
     meshsync_status status = msy_check_space(handle, &space, error);
@@ -454,8 +462,14 @@ static meshsync_status tag_create(meshsync_space *handle, struct tag_spec spec,
                                     .secured_lsn = &spec.secured_lsn,
                                     .result = spec.result};
     status = msy_files_hooks.tag(space, &tag, &inner);
+    /* Deleting the name of a pushed version would still leave that version saved from a prune. So
+     * the name stays, and the next visit to the storage supplies its files, or reports it. */
+    if (status == MESHSYNC_OK && renews && !spec.is_anyway) {
+        spec.result->files_at_risk = 0;
+        spec.result->warning[0] = '\0';
+    }
     status = status == MESHSYNC_OK ? tag_check_whole(&spec, &inner) : status;
-    if (status != MESHSYNC_OK && spec.token->len > 0 && !spec.is_anyway) {
+    if (status != MESHSYNC_OK && spec.token->len > 0 && !spec.is_anyway && !renews) {
         status = tag_retract(handle, spec.name, status, &inner);
     }
     if (status == MESHSYNC_OK && spec.version != NULL) {

@@ -148,6 +148,10 @@ int space_storage_publish(struct cli_context *ctx, meshsync_space *space)
     if (space_storage_has_sent(status, &error)) {
         return CLI_EXIT_DONE;
     }
+    if (meshsync_error_reason(&error) == MESHSYNC_REASON_TAG_INCOMPLETE) { /* It is delivered. */
+        (void)cli_error(ctx, status, &error);
+        return CLI_EXIT_INCOMPLETE;
+    }
     return meshsync_storage_get(space, &info, NULL) == MESHSYNC_OK && info.unsent_changes == 0
                ? cli_error(ctx, status, &error)
                : cli_fail(ctx, status,

@@ -201,7 +201,14 @@ static int path_end(struct path_call *call, enum path_report_kind kind, meshsync
     if (key_file != NULL) {
         call->report->notes_count--; /* The key replaces the note about its file. */
     }
-    if (status != MESHSYNC_OK && (report == NULL || report->next == NULL)) {
+    const bool is_incomplete = /* The version is pushed, and only others are at fault. */
+        kind == PATH_REPORT_PUSH && status == MESHSYNC_E_STATE && report != NULL &&
+        meshsync_error_reason(&call->error) == MESHSYNC_REASON_SYNC_INCOMPLETE;
+    if (is_incomplete && !ctx->json) {
+        (void)path_report_print(ctx, kind, report);
+        code = cli_error(ctx, status, &call->error);
+        report = NULL;
+    } else if (status != MESHSYNC_OK && (report == NULL || report->next == NULL)) {
         code = path_report_fail(ctx, &call->error, report);
         report = NULL;
     }
@@ -231,7 +238,7 @@ static int path_end(struct path_call *call, enum path_report_kind kind, meshsync
     if (atomic_load(&path_signal) != 0) { /* A shell ends its loop only if the signal ends us. */
         (void)raise(atomic_load(&path_signal));
     }
-    return code;
+    return is_incomplete ? CLI_EXIT_INCOMPLETE : code;
 }
 
 typedef meshsync_status (*path_function)(const char *path, const meshsync_workcopy_options *options,
