@@ -60,26 +60,27 @@ class Team:
     def compact(self):
         return Actor(self.bucket, self.cy, "storage", "compact", "d")
 
-    def end(self, what, *actors):
+    def end(self, what, *actors, done=(0,)):
         for actor in actors:
             actor.run()
-            self.checks.that(actor.code in (0, -9), f"{what}: {actor.words}", actor.errors)
+            self.checks.that(actor.code in (*done, -9), f"{what}: {actor.words}", actor.errors)
         for member, actor in (pusher for pusher, _ in self.due.values() if pusher):
-            if actor.code != 0:  # Its tag may exist, and a prune may have deleted the files.
-                member.must(*actor.words)
+            if actor.code not in done:  # Its tag may exist, and a prune may have deleted the files.
+                answer = member.run(*actor.words)
+                assert answer.code in done, answer
         versions = {tag: files for tag, (_, files) in self.due.items()}
         self.confirmed |= versions
         self.read(self.reader, versions, what)
 
-    def end_with_jobs(self, what, *actors):
+    def end_with_jobs(self, what, *actors, done=(0,)):
         """A job has no history of its own, so it also depends on what remains of the log."""
         for actor in actors:
             actor.run()
         for tag, (pusher, files) in self.due.items():
-            if pusher and pusher[1].code == 0:
+            if pusher and pusher[1].code in done:
                 self.job.write("d.mesh", pusher[0].text("d.mesh"))
                 self.read(self.job, {tag: files}, f"{what}, for a job")
-        self.end(what, *actors)
+        self.end(what, *actors, done=done)
 
     def read(self, member, versions, what):
         for tag, files in versions.items():
@@ -113,7 +114,7 @@ class Team:
             if not fails and self.tag not in self.dan.must("tag", "d").out:
                 # The tagger saw the prune first, or was killed before it made the tag.
                 self.checks.that(any(actor.code for actor in others)
-                                 or self.old not in self.dan.must("log", "d").out, f"{what}: listed")
+                                 or self.old not in self.dan.must("log", "d").out, what)
                 return
             self.checks.that(tagger.code == -9 or f'"{self.tag}"' in tagger.errors, what,
                              tagger.errors)
@@ -386,7 +387,8 @@ def mixed(team, seed):
         actor = chance.choice(running)
         if actor.run(chance.choice((1, 2, 3, 5, 8, 13))) and chance.random() < 0.08:
             actor.kill()
-    team.end_with_jobs(f"seed {seed}", *actors)
+    # One push may find another that has yet to replace the files which the prune has deleted.
+    team.end_with_jobs(f"seed {seed}", *actors, done=(0, 6) if len(team.due) > 2 else (0,))
 
 
 def test(checks):

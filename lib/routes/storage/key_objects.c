@@ -343,7 +343,7 @@ static meshsync_status grant_fetch(struct grant_reader *reader, struct msy_known
         if (reader->is_damaged) {
             memcpy(storage->state->damaged_keys, name, sizeof name);
         }
-        return msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) &&
+        return reader->is_damaged && msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) &&
                        storage->state->has_compacted
                    ? msy_storage_delete(storage, name, error)
                    : status;

@@ -11,7 +11,7 @@ meshsync_status msy_packs_send(struct msy_packs *packs, bool is_forced);
 /* After the envelope, repeats that for the packs that were retired meanwhile. */
 meshsync_status msy_packs_confirm(struct msy_packs *packs);
 
-/* Adds those contents of a list of roots, which it sorts, that a working copy on this machine has. */
+/* Sorts a list of roots, and adds those contents that a working copy on this machine has. */
 meshsync_status msy_packs_add_working(struct msy_packs *packs, struct msy_buf *roots);
 
 /* Waits until the content store knows all references. */
