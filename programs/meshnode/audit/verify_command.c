@@ -22,6 +22,7 @@
 
 struct verify_run {
     struct cli_context *ctx;
+    uint64_t unreadable; /* The listed values that could not be read as rows. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     uint8_t digest[MESHSYNC_DIGEST_BYTES];
     char dir[MESHSYNC_FILE_PATH_BYTES_MAX];
@@ -192,6 +193,7 @@ static int verify_print_changes(struct verify_run *run)
         memcpy(op.written.device, event.device, sizeof event.device);
         status = verify_print_op(run->ctx, &event, &op, names) ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
     }
+    run->unreadable = tables.unreadable;
     tables_close(&tables);
     meshsync_feed_close(feed);
     json_decref(names);
@@ -345,5 +347,6 @@ int cmd_audit_verify(struct cli_context *ctx, int argc, char **argv)
                         "cannot create '%s': %s; name a new directory with --into", run.dir,
                         strerror(errno));
     }
-    return verify_and_clean(&run);
+    code = verify_and_clean(&run);
+    return shown_end(ctx, run.unreadable, code);
 }

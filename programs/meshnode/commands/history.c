@@ -225,5 +225,5 @@ int cmd_history(struct cli_context *ctx, int argc, char **argv)
     }
     tables_close(&tables);
     field_path_fini(&run.at);
-    return code;
+    return shown_end(ctx, tables.unreadable, code);
 }

@@ -83,6 +83,7 @@ static meshsync_status watch_siblings(struct watch_run *run, const meshsync_even
         *siblings = reading_siblings(&reading, event->collection, &entry, &status);
     }
     *error = reading.error;
+    run->tables.unreadable += reading.tables.unreadable;
     reading_close(&reading);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
@@ -149,6 +150,21 @@ static bool watch_print(struct watch_run *run, const meshsync_event *event, json
                                            : watch_json(run, event, siblings));
 }
 
+/* A watch may never end, so only stopping can report an unreadable row. */
+static int watch_stop_at_row(const struct watch_run *run)
+{
+    char *cursor = base64_text(run->last.bytes, run->last.len);
+    io_flush(&run->ctx->io); /* A JSON error would discard the last lines. */
+    const int code = cursor == NULL
+                         ? no_memory(run->ctx)
+                         : cli_fail(run->ctx, MESHSYNC_E_TYPE,
+                                    "the last line has a value that cannot be read as a row; to "
+                                    "continue after it, add --from %s",
+                                    cursor);
+    free(cursor);
+    return code;
+}
+
 static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms)
 {
     struct cli_context *ctx = run->ctx;
@@ -192,6 +208,9 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
         json_decref(siblings);
         if (!printed) {
             return no_memory(ctx);
+        }
+        if (run->tables.unreadable > 0 && !http_accepts_unreadable(ctx)) {
+            return watch_stop_at_row(run);
         }
         lines++;
     }

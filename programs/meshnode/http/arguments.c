@@ -232,6 +232,7 @@ bool request_arguments(struct request *request)
 {
     const char *cursor = request->headers[HEADER_LAST_EVENT_ID];
     request->ctx.command = http_command(request->route->command);
+    request->accepts_unreadable = request_header(request, "Meshsync-Accept-Unreadable") != NULL;
     if ((request->flags & ROUTE_EVENTS) != 0 && cursor != NULL && cursor[0] != '\0') {
         add_option(request, CLI_OPT_FROM_CURSOR, cursor);
     }

@@ -252,6 +252,7 @@ bool request_filter(struct cli_context *ctx, json_t *line)
         paging_add(request, line);
         return false;
     }
+    unreadable_note(request, line);
     /* A counter has no siblings, and its context does not change with its value. */
     const char *context = json_string_value(json_object_get(line, "context"));
     if ((request->flags & ROUTE_CONDITION) != 0 &&
@@ -303,6 +304,10 @@ void request_run(struct request *request)
     } else if (ctx->io.broken || code > CLI_EXIT_NEGATIVE) {
         request->code = no_memory(ctx);
     } /* A negative result without an error, such as a difference, is a success. */
+    if (request->page.size != 0) {
+        paging_end(request);
+    }
+    unreadable_end(request);
 }
 
 static void *execute_thread(void *user)
@@ -315,9 +320,6 @@ static void *execute_thread(void *user)
         io_text(io, "\n");
     }
     request_run(request);
-    if (request->page.size != 0) {
-        paging_end(request);
-    }
     if (io->flushed || events) { /* Otherwise the output is sent as a whole. */
         io_flush(io);
     }

@@ -157,12 +157,13 @@ static bool paging_takes_line(struct request *request, const json_t *line)
     return true;
 }
 
-void paging_add(struct request *request, const json_t *line)
+void paging_add(struct request *request, json_t *line)
 {
     struct io *io = &request->ctx.io;
     if (!paging_seeks(request) && !paging_takes_line(request, line)) {
         return;
     }
+    unreadable_note(request, line);
     io_text(io, request->lines++ == 0 ? "{\"items\":[" : ",");
     json_print(io, line);
 }

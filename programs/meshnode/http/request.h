@@ -79,8 +79,9 @@ struct request {
     uint64_t begin_us;
     char method[16]; /* HEAD is stored as GET. */
     bool head;
-    bool cross_origin; /* Origin is one of the listed origins. */
-    bool closes;       /* The response does not wait for the body, and ends the connection. */
+    bool accepts_unreadable; /* It has the header Meshsync-Accept-Unreadable. */
+    bool cross_origin;       /* Origin is one of the listed origins. */
+    bool closes;             /* The response does not wait for the body, and ends the connection. */
     const char *headers[HEADER_COUNT];
     const char *secret; /* NULL if a signature or a link stands for the token. */
     uint8_t token_hash[TOKEN_HASH_BYTES];
@@ -108,6 +109,7 @@ struct request {
     size_t list_bytes; /* The part of `out` that counts in server->bodies_bytes. */
     uint64_t lines;
     struct paging page;
+    json_t *unreadable; /* Owned. The first line of the response that has an unreadable row. */
     uint64_t checked_ms, sent_ms;
     bool interrupted; /* The command was told to stop, so its output may be incomplete. */
     bool is_stream;   /* It counts against HTTP_STREAMS_MAX. */
@@ -157,6 +159,12 @@ bool request_complete_arguments(struct request *request);
  * collection first would slow all other reads. */
 bool request_retry_container(struct request *request);
 
+/* ---- unreadable.c ---- */
+/* Notes a line that becomes part of the response. */
+void unreadable_note(struct request *request, json_t *line);
+/* Fails a request that has succeeded otherwise, if such a line had an unreadable row. */
+void unreadable_end(struct request *request);
+
 /* ---- execute.c ---- */
 extern const struct io_ops request_io_ops;
 /* The line filter of the command context. */
@@ -176,7 +184,7 @@ bool request_set_etag(struct request *request, const char *context);
 /* ---- paging.c ---- */
 /* Sets page.size if the client wants the list as a page of JSON. */
 bool paging_begin(struct request *request);
-void paging_add(struct request *request, const json_t *line);
+void paging_add(struct request *request, json_t *line);
 void paging_end(struct request *request);
 
 /* ---- idempotency.c. These do nothing for a request without an Idempotency-Key. ---- */

@@ -22,6 +22,8 @@ static inline bool http_may_use_all_spaces(const struct cli_context *ctx)
 {
     return http_may_use_space(ctx, ""); /* No token is limited to this name. */
 }
+/* Returns true for a request whose sender looks for the "error" beside each value. */
+bool http_accepts_unreadable(const struct cli_context *ctx);
 /* Returns true for a request with If-Match or If-None-Match. */
 bool http_has_condition(const struct cli_context *ctx);
 /* Evaluates them for the current entry, or NULL if there is none. Returns an exit code. */

@@ -162,7 +162,7 @@ int shown_end(struct cli_context *ctx, uint64_t count, int code)
     io_flush(&ctx->io); /* A JSON error would discard the last lines. */
     return cli_fail(ctx, MESHSYNC_E_TYPE,
                     "%llu of the values cannot be read as rows, as the output says beside each; "
-                    "overwrite or delete them",
+                    "overwrite or delete those that are current",
                     (unsigned long long)count);
 }
 

@@ -116,7 +116,7 @@ void show_stored(struct tables *tables, const char *collection, meshsync_bytes p
 void show_written(struct tables *tables, const char *collection, meshsync_bytes path,
                   const meshsync_sibling *written, struct shown_row *shown);
 /* Fails a listing that has succeeded otherwise, if `count` of its values were shown with an error.
- * An HTTP response has its status by then, and has only the errors in its lines. */
+ * A request fails only for the lines that it sends, which http/unreadable.c finds. */
 int shown_end(struct cli_context *ctx, uint64_t count, int code);
 /* Borrows the row, or its only cell. */
 json_t *shown_value(const struct shown_row *shown);

@@ -101,7 +101,9 @@ export async function read(path, options = {}, control = new AbortController()) 
   const watch = () => setTimeout(() => control.abort(), options.waitMs ?? SILENCE_MS_MAX);
   let timer = watch();
   try {
-    const { body } = await request(path, { method, signal: control.signal });
+    // The views show an unreadable row with its error, so that the user can find and repair it.
+    const headers = { "Meshsync-Accept-Unreadable": "1" };
+    const { body } = await request(path, { method, headers, signal: control.signal });
     const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
     const lines = [];
     let [skip, total, partial] = [options.skip ?? 0, 0, ""];
