@@ -73,7 +73,8 @@ static meshsync_status sole_await_files(meshsync_space *space, struct msy_kept_f
     if (status == MESHSYNC_OK && query.needs_receipts) {
         struct msy_files_space *own = NULL;
         status = msy_files_acquire(space, false, &own, &call.error);
-        status = status == MESHSYNC_OK ? msy_receipts_check(own, &call.error) : status;
+        status = status == MESHSYNC_OK ? msy_receipts_check(own, query.arrived_lsn, &call.error)
+                                       : status;
         msy_files_release(own);
         status = status == MESHSYNC_E_EXISTS ? MESHSYNC_E_TIMEOUT : status;
     }

@@ -97,7 +97,8 @@ static meshsync_status receipts_search_log(struct receipts_search *search, meshs
     }
     const uint32_t mark = msy_store_mark(txn);
     search->copy = msy_space_in(txn, space->number);
-    for (search->lsn = receipts_lsn(&search->rows, msy_bytes(NULL, 0), search->copy) + 1;
+    const uint64_t received = receipts_lsn(&search->rows, msy_bytes(NULL, 0), search->copy);
+    for (search->lsn = (received > search->lsn ? received : search->lsn) + 1;
          status == MESHSYNC_OK && (status = msy_interrupt_poll(error)) == MESHSYNC_OK &&
          (status = msy_history_peek_from(txn, &search->lsn, &record)) == MESHSYNC_OK;
          search->lsn++) {
@@ -110,13 +111,15 @@ static meshsync_status receipts_search_log(struct receipts_search *search, meshs
     return msy_files_ended(status);
 }
 
-meshsync_status msy_receipts_check(const struct msy_files_space *own, meshsync_error *error)
+meshsync_status msy_receipts_check(const struct msy_files_space *own, uint64_t after,
+                                   meshsync_error *error)
 {
     struct receipts_search *search = msy_new(own->alloc, sizeof *search);
     if (search == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     search->rows.store = own->store;
+    search->lsn = after;
     msy_buf_init(&search->rows.row, own->alloc, RECEIPT_BYTES);
     const meshsync_status status = receipts_search_log(search, own->space, error);
     msy_buf_fini(&search->rows.row);

@@ -4,6 +4,7 @@
 
 #include "access/suspended_ticket.h"
 #include "base/path_encoding.h"
+#include "node/bundle_receipts.h"
 #include "node/catch_up.h"
 #include "wire/message.h"
 
@@ -138,6 +139,48 @@ static meshsync_status bundle_find_tips(struct msy_bundle *bundle, struct msy_st
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+static uint64_t bundle_last_own(struct msy_store_txn *txn, uint32_t space, struct msy_tips *tips,
+                                uint64_t last)
+{
+    struct msy_record record;
+    struct msy_tip tip;
+    uint64_t lsn = 0;
+    while (msy_tips_next(tips, &tip)) {
+        if (msy_history_find(txn, space, &tip.actor, tip.seq, tip.hash, &lsn) == MESHSYNC_OK &&
+            lsn > last && msy_history_record_head(txn, lsn, &record) == MESHSYNC_OK &&
+            (record.flags & MSY_RECORD_LOCAL) != 0) {
+            last = lsn;
+        }
+    }
+    return last;
+}
+
+/* Records which of this node's changes the creator had. Only a bundle with contents is certain to
+ * list the files that its creator lacks. */
+static __attribute__((noinline)) void bundle_note_receipt(struct msy_bundle *bundle,
+                                                          meshsync_node *node,
+                                                          struct msy_store_txn *txn, uint32_t space)
+{
+    meshsync_bytes content = {NULL, 0};
+    meshsync_status status = MESHSYNC_OK;
+    struct msy_tips tips;
+    bool has_files = bundle->file.has_tail;
+    uint64_t lsn = 0;
+    uint8_t type = 0;
+    bundle->at = BUNDLE_HEADER_BYTES;
+    while ((status = msy_bundle_next(bundle, &type, &content)) == MESHSYNC_OK &&
+           type != MSY_MESSAGE_CHANGES && type != MSY_MESSAGE_SNAPSHOT) {
+        has_files = has_files && type != BUNDLE_MESSAGE_MISSING;
+        if (type == MSY_MESSAGE_VECTOR && msy_message_get_tips(content, &tips)) {
+            lsn = bundle_last_own(txn, space, &tips, lsn);
+        }
+    }
+    if ((status == MESHSYNC_OK || status == MESHSYNC_E_END) && lsn != 0 &&
+        memcmp(bundle->info.maker, node->id, sizeof node->id) != 0) {
+        msy_bundle_receipts_add(node, txn, lsn, bundle->info.maker, has_files);
+    }
+}
+
 static meshsync_status bundle_count_absent(meshsync_bytes list, struct msy_store_txn *txn,
                                            uint32_t space, uint64_t *count)
 {
@@ -199,6 +242,7 @@ meshsync_status msy_bundle_report(struct msy_bundle *bundle, meshsync_space *spa
     }
     status = msy_gap_read(txn, space->id, &gap);
     const uint32_t number = msy_space_in(txn, space->number);
+    bundle_note_receipt(bundle, space->node, txn, number);
     status = status == MESHSYNC_OK ? bundle_recount_pending(bundle, txn, number) : status;
     status = status == MESHSYNC_OK ? bundle_find_tips(bundle, txn, number) : status;
     msy_node_end_read(txn);

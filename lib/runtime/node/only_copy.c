@@ -8,6 +8,7 @@
 
 #include "base/internal_collections.h"
 #include "base/interrupt.h"
+#include "node/bundle_receipts.h"
 #include "node/node.h"
 #include "node/node_status.h"
 #include "node/other_members.h"
@@ -24,6 +25,7 @@ struct delivery {
     meshsync_space *space;
     meshsync_space_info info;
     struct msy_other_members others;
+    struct msy_bundle_receipts receipts; /* Zeros unless the data stays here. */
     struct msy_change_header header;
     struct msy_vector heads; /* If not empty, the changes after these need no delivery. */
     meshsync_error cause;    /* Why the last route has failed. */
@@ -102,7 +104,8 @@ static meshsync_status deliver_search_log(struct delivery *own, meshsync_error *
          status == MESHSYNC_OK && (status = msy_interrupt_poll(error)) == MESHSYNC_OK &&
          (status = msy_history_peek_from(txn, &lsn, &record)) == MESHSYNC_OK;
          lsn++) {
-        if (record.space == number && !msy_record_is_stub(&record)) {
+        if (record.space == number && !msy_record_is_stub(&record) &&
+            (lsn > own->receipts.changes_lsn || (record.flags & MSY_RECORD_LOCAL) == 0)) {
             status = deliver_check_change(own, txn, &record);
         }
         msy_store_release(txn, mark);
@@ -161,11 +164,27 @@ static meshsync_status deliver_send(struct delivery *own, meshsync_error *error)
     return msy_other_members_get(space, &own->others, error);
 }
 
+static meshsync_status deliver_read_receipts(struct delivery *own, meshsync_error *error)
+{
+    meshsync_node *node = own->space->node;
+    struct msy_store_txn *txn = NULL;
+    const meshsync_status status =
+        own->keeps ? msy_node_begin_read(node, &txn, error) : MESHSYNC_OK;
+    if (own->keeps && status == MESHSYNC_OK) {
+        own->receipts =
+            msy_bundle_receipts_get(node, txn, msy_space_in(txn, own->space->number), &own->others);
+        msy_node_end_read(txn);
+    }
+    return status;
+}
+
 /* Returns E_EXISTS unless the other members are known to have all changes and files. */
 static meshsync_status deliver_check(struct delivery *own, meshsync_error *error)
 {
-    meshsync_status status =
-        deliver_is_acknowledged(own) ? MESHSYNC_OK : deliver_search_log(own, error);
+    meshsync_status status = deliver_read_receipts(own, error);
+    if (status == MESHSYNC_OK && !deliver_is_acknowledged(own)) {
+        status = deliver_search_log(own, error);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -173,9 +192,9 @@ static meshsync_status deliver_check(struct delivery *own, meshsync_error *error
     if (own->lacks_files) {
         return MESHSYNC_E_EXISTS;
     }
-    const struct msy_kept_files_query query = {own->has_peers,
-                                               !own->others.exist || own->others.has_former,
-                                               own->keeps && !own->has_peers};
+    const struct msy_kept_files_query query = {
+        own->has_peers, !own->others.exist || own->others.has_former, own->keeps && !own->has_peers,
+        own->receipts.files_lsn};
     meshsync_error why = {.status = MESHSYNC_OK};
     status = msy_only_copy_hooks.await_files(own->space, query, &why);
     return status == MESHSYNC_OK          ? status

@@ -17,6 +17,7 @@ struct msy_kept_files_query {
     bool has_peers;       /* Otherwise the first unconfirmed file ends the wait. */
     bool includes_copies; /* Also the files that this node merely fetched from another. */
     bool needs_receipts; /* The files that it has added to folders must be known to have arrived. */
+    uint64_t arrived_lsn; /* A bundle has shown that for the commits up to here. */
 };
 
 /* Defined by lib/contents/files, which lies above the node. */
