@@ -138,6 +138,7 @@ $(BENCHES): $(O)/bench/%: $(O)/obj/bench/%.o $(O)/bench/libsupport.a $(ML_STATIC
 # The folder tests replace the calls that their shim lists in WRAP() lines.
 $(O)/tests/unit/folder/test_folder%: TEST_WRAPS = \
     $(shell sed -n 's/^WRAP.[a-z]*, \([a-z_]*\),.*/-Wl,--wrap=\1/p' tests/unit/folder/folder_shim.c)
+$(O)/tests/unit/files/test_archive: TEST_WRAPS = -Wl,--wrap=msy_references_show_all
 $(O)/tests/sim/test_relays: TEST_WRAPS = \
     $(shell sed -n 's/^WRAP.\([a-z_]*\),.*/-Wl,--wrap=msy_mailbox_\1/p' tests/sim/fake_mailbox.c)
 $(O)/tests/unit/storage/test_key_rules: TEST_WRAPS = -Wl,--wrap=msy_message_put_change

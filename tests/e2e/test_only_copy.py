@@ -139,6 +139,28 @@ def leaves_a_folder_offline(scene, checks):
     refuses(checks, jobs["unsent"], KEEP, "only copy of files")
 
 
+def leaves_after_bundles(scene, checks):
+    hub = scene.founder()
+    job = scene.member(hub, "job")
+    do(job, "put", "s", "c", "row", "1")
+    scene.carry(job, hub)
+    refuses(checks, job, KEEP, 'changes to "c"')
+    folder = Path(scene.place.path("folder"))
+    folder.mkdir()
+    (folder / "file").write_bytes(os.urandom(300_000))
+    do(job, "folder", "add", "s", str(folder))
+    do(job, "folder", "sync", "s")
+    do(job, "bundle", "create", "s", scene.place.path("bare"), "--no-content")
+    do(hub, "bundle", "apply", scene.place.path("bare"))
+    do(hub, "bundle", "create", "s", scene.place.path("reply"), "--anyway")
+    do(job, "bundle", "apply", scene.place.path("reply"))
+    refuses(checks, job, KEEP, "only copy of files")
+    scene.carry(job, hub)
+    scene.carry(hub, job)
+    refuses(checks, job, LEAVE, 'changes to "c"')
+    checks.equal(job.run(*KEEP).code, 0, "the reply to a bundle proves its delivery")
+
+
 def leaves_and_keeps(scene, checks):
     hub = scene.founder()
     assert hub.start()
@@ -318,6 +340,43 @@ def replaces_during_a_backup(scene, checks):
     do(node, "backup", scene.place.path("whole.backup"))
 
 
+def collects_during_a_backup(scene, checks):
+    node = scene.founder()
+    do(node, "put", "s", "c", "filler", "--file", scene.place.write("filler", os.urandom(900_000)))
+    add_file(scene, node, "stored")
+    assert node.start()
+    with subprocess.Popen([MESHNODE, "-d", node.folder, "backup", "-"], stdout=subprocess.PIPE,
+                          stderr=subprocess.PIPE, bufsize=0) as backup:
+        backup.stdout.read(1)
+        add_file(scene, node, "stored")
+        do(node, "content", "clean", "s", "--replaced")
+        said = backup.communicate(timeout=SECONDS)[1].decode()
+    checks.that(backup.returncode == 6 and "(replaced meanwhile)" in said,
+                "a backup that lacks a collected file is incomplete", said)
+    do(node, "backup", scene.place.path("whole.backup"))
+
+
+def archives_without_a_directory(scene, checks):
+    node, new = scene.founder(), scene.place.node("restored")
+    data = add_file(scene, node, "stored")
+    folder = Path(scene.place.path("folder"))
+    folder.mkdir()
+    for name in "ab":
+        (folder / name).write_bytes(os.urandom(300_000))
+        os.utime(folder / name, (1, 1))
+    do(node, "folder", "add", "s", str(folder))
+    do(node, "folder", "sync", "s")
+    folder.rename(f"{folder}.away")
+    for mode in "stopped", "running":
+        assert mode == "stopped" or node.start()
+        for words in ("backup",), ("bundle", "create", "s"):
+            answer = node.run(*words, scene.place.path(f"{mode}.{words[0]}"))
+            checks.that(answer.code == 6 and "is missing" in answer.err,
+                        f"the {words[0]} of a {mode} node is incomplete", answer)
+    do(new, "restore", scene.place.path("stopped.backup"))
+    checks.that(has_file(scene, new, "stored", data), "the backup has the other files")
+
+
 def replaces_during_a_bundle(scene, checks):
     node = scene.founder()
     do(node, "put", "s", "c", "row", "--file", scene.place.write("row", os.urandom(900_000)))
@@ -477,4 +536,5 @@ if __name__ == "__main__":
                                    syncs_every_space, syncs_every_file,
                                    waits_for_bytes, leaves_and_keeps, leaves_a_folder_offline,
                                    replaces_during_a_backup, replaces_during_a_bundle,
-                                   leaves_before_digests_are_compared))
+                                   collects_during_a_backup, archives_without_a_directory,
+                                   leaves_before_digests_are_compared, leaves_after_bundles))

@@ -52,6 +52,8 @@ struct msy_folder_hooks {
      * differs there is a change that awaits its commit. Unless `may_hold` is set, it must also
      * hold no deletions. A client may call this too. */
     bool (*is_working)(meshsync_space *space, meshsync_bytes collection, bool may_hold);
+    /* True if the collection has a folder whose directory is missing. A client may call this. */
+    bool (*is_unmounted)(meshsync_space *space, meshsync_bytes collection);
     /* If the space has a folder at the resolved path, copies that folder's own ignore patterns to
      * `text`, which has MSY_IGNORE_BYTES_MAX + 1 bytes. A client may call this too. */
     meshsync_status (*patterns)(meshsync_space *space, const char *directory, char *text,

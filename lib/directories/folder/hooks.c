@@ -283,6 +283,23 @@ static bool hooks_is_working(meshsync_space *space, meshsync_bytes collection, b
     return is_working;
 }
 
+static bool hooks_is_unmounted(meshsync_space *space, meshsync_bytes collection)
+{
+    meshsync_folder_info *info = msy_new(&space->node->alloc, sizeof *info);
+    bool is_unmounted = false;
+    if (info == NULL) {
+        return false;
+    }
+    info->size = sizeof *info;
+    for (uint32_t i = 0;
+         !is_unmounted && meshsync_folder_at(space->handle, i, info, NULL) == MESHSYNC_OK; i++) {
+        is_unmounted = msy_bytes_equal(msy_key_name(info->collection), collection) &&
+                       info->state == MESHSYNC_FOLDER_UNMOUNTED;
+    }
+    msy_free(&space->node->alloc, info, sizeof *info);
+    return is_unmounted;
+}
+
 static meshsync_status hooks_patterns(meshsync_space *space, const char *directory, char *text,
                                       meshsync_error *error)
 {
@@ -311,6 +328,7 @@ const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .commit = hooks_commit,
                                                   .check_storage = hooks_check_storage,
                                                   .is_working = hooks_is_working,
+                                                  .is_unmounted = hooks_is_unmounted,
                                                   .has = hooks_has,
                                                   .patterns = hooks_patterns,
                                                   .request = msy_folder_remote_serve,

@@ -17,7 +17,7 @@
 #include "archive/bundle_fetch.h"
 #include "archive/content_order.h"
 #include "archive/content_select.h"
-#include "archive/folder_files.h"
+#include "archive/needed_files.h"
 #include "files/backup_record.h"
 #include "files/pack_hooks.h"
 #include "files/settings.h"
@@ -127,7 +127,7 @@ backup_put_contents(struct msy_files_archive *archive, struct msy_cstore *store,
         }
         /* A copy in a storage or a cold tier outlives an edit of the file. */
         if (writes && (archive->counts.files > written || is_in_storage || info.is_cold)) {
-            msy_folder_files_settle(archive, &next.root);
+            msy_needed_files_settle(archive, &next.root);
         }
     }
     status = msy_archive_order_end(&order, msy_files_ended(status));
@@ -173,9 +173,9 @@ static meshsync_status backup_put_space(struct msy_files_archive *archive, meshs
         status == MESHSYNC_OK && !is_tail ? backup_put_folders(&own, &archive->frames) : status;
     msy_buf_fini(&own.row);
     status = status == MESHSYNC_OK && archive->has_contents ? msy_elsewhere_open(archive) : status;
-    status = status == MESHSYNC_OK && !is_tail ? msy_folder_files_extend(archive, store) : status;
+    status = status == MESHSYNC_OK && !is_tail ? msy_needed_files_extend(archive, store) : status;
     status = status == MESHSYNC_OK ? backup_put_contents(archive, store, is_tail) : status;
-    status = status == MESHSYNC_OK && is_tail ? msy_folder_files_report(archive, store) : status;
+    status = status == MESHSYNC_OK && is_tail ? msy_needed_files_report(archive, store) : status;
     msy_elsewhere_close(archive);
     return status;
 }
@@ -236,7 +236,7 @@ static meshsync_status backup_capture(struct msy_files_archive *archive)
                          (status = msy_spaces_at(archive->node, i, &space, NULL)) == MESHSYNC_OK;
          i++) {
         status = msy_files_archive_capture(archive, space);
-        status = status == MESHSYNC_OK ? msy_folder_files_begin(archive, space) : status;
+        status = status == MESHSYNC_OK ? msy_needed_files_begin(archive, space) : status;
     }
     return msy_files_ended(status);
 }
@@ -303,7 +303,7 @@ meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
     archive.was_relay = status == MESHSYNC_OK && backup_has_mailboxes(node);
     status = status == MESHSYNC_OK ? backup_write_recorded(node, file, &job, inner) : status;
     status = status == MESHSYNC_OK ? backup_report(&archive, info) : status;
-    msy_folder_files_free(&archive);
+    msy_needed_files_free(&archive);
     return msy_files_archive_end(&archive, status, "backup", error);
 }
 

@@ -12,6 +12,7 @@ enum { DEFERRED_BYTES_MAX = 256 << 20, DEFERRED_MEMORY_ONE_IN = 8 };
 struct deferred {
     uint64_t object, offset;
     struct msy_content_root root;
+    bool is_needed; /* A backup also takes replaced contents, but can do without them. */
 };
 
 void msy_archive_order_begin(struct msy_archive_order *order, struct msy_files_archive *archive,
@@ -43,10 +44,15 @@ static meshsync_status deferred_write(struct msy_archive_order *order)
     }
     for (size_t i = 0; status == MESHSYNC_OK && i < count; i++) {
         struct msy_cstore_info info;
+        const uint64_t written = order->archive->counts.files;
         status = msy_cstore_info(order->store, &items[i].root, &info);
         status = status == MESHSYNC_OK
                      ? msy_files_archive_put(order->archive, order->store, &info, &no_base)
                      : status;
+        if (status == MESHSYNC_OK && order->archive->counts.files == written &&
+            items[i].is_needed && !info.is_live) {
+            msy_files_archive_add_changed(order->archive, NULL);
+        }
     }
     msy_buf_reset(&order->deferred);
     return status;
@@ -61,7 +67,8 @@ meshsync_status msy_archive_order_put(struct msy_archive_order *order,
         msy_cstore_extent_at(order->store, &info->root, 0, &extent) != MESHSYNC_OK) {
         return msy_files_archive_put(order->archive, order->store, info, base);
     }
-    const struct deferred item = {extent.object, extent.offset, info->root};
+    const struct deferred item = {extent.object, extent.offset, info->root,
+                                  info->is_live || !order->archive->is_backup};
     const meshsync_status status = order->deferred.len + sizeof item > order->deferred.max
                                        ? deferred_write(order)
                                        : MESHSYNC_OK;

@@ -241,8 +241,36 @@ static meshsync_status selection_check(const struct msy_selection *selection, st
     return status == MESHSYNC_OK && !has_arrived ? msy_files_archive_lost(archive, place) : status;
 }
 
-/* Marks the last item. A file that was replaced before this look is no longer live. */
+/* Finds out whether the current state has a reference to a content at a place. */
+static meshsync_status selection_is_current(const struct msy_selection *selection,
+                                            const struct msy_cstore_place *place,
+                                            const struct msy_content_root *root, bool *is_current)
+{
+    meshsync_snapshot *now = NULL;
+    struct msy_reference reference;
+    meshsync_entry entry;
+    uint32_t index = 0;
+    *is_current = false;
+    meshsync_status status = msy_references_open(selection->space, NULL, &now);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_view_schema(&now->view, place->collection, NULL);
+    if (status == MESHSYNC_OK) {
+        status = msy_view_exact(&now->view, place->collection, place->path, &entry, NULL);
+    }
+    while (status == MESHSYNC_OK && !*is_current &&
+           (status = msy_references_next(&now->view, &entry, &index, &reference)) == MESHSYNC_OK) {
+        *is_current = msy_root_compare(&reference.root, root) == 0;
+    }
+    msy_snapshot_free(now);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : msy_files_ended(status);
+}
+
+/* Marks the last item. A file that was replaced before this look is no longer live. If it was also
+ * collected, the index knows as little of it as of a new one, so only the state can tell. */
 static meshsync_status selection_mark_due(struct msy_selection *selection,
+                                          const struct msy_cstore_place *place,
                                           const struct msy_content_root *root)
 {
     struct msy_selected *items = (void *)selection->items.data;
@@ -250,10 +278,14 @@ static meshsync_status selection_mark_due(struct msy_selection *selection,
     if (selection->state == NULL || !(selection->checks || selection->fetches)) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status = msy_cstore_info(selection->store, root, &info);
+    bool is_current = true;
+    meshsync_status status = msy_cstore_info(selection->store, root, &info);
+    if (status == MESHSYNC_OK && !info.is_used && !info.is_complete) {
+        status = selection_is_current(selection, place, root, &is_current);
+    }
     items[selection->items.len / sizeof *items - 1].is_due =
         status == MESHSYNC_OK &&
-        (info.has_copies || (info.flags & MSY_CSTORE_KEEP) != 0 || info.is_pinned ||
+        (!is_current || info.has_copies || (info.flags & MSY_CSTORE_KEEP) != 0 || info.is_pinned ||
          selection->fetches || (info.was_replaced && !info.is_live));
     return status;
 }
@@ -304,8 +336,9 @@ static meshsync_status selection_visit(void *user, struct msy_view *view,
         status = status == MESHSYNC_OK && selects
                      ? msy_selection_add(selection, &reference.root, &selection_no_base)
                      : status;
-        status = status == MESHSYNC_OK && selects ? selection_mark_due(selection, &reference.root)
-                                                  : status;
+        status = status == MESHSYNC_OK && selects
+                     ? selection_mark_due(selection, place, &reference.root)
+                     : status;
     }
     return msy_files_ended(status);
 }

@@ -364,12 +364,17 @@ enum { ARCHIVE_NAME_BYTES = 96 };
 void msy_files_archive_add_changed(struct msy_files_archive *archive,
                                    const struct msy_cstore_place *place)
 {
-    static const char suffix[] = " (changed in its folder)";
+    const char *suffix = " (replaced meanwhile)";
     char name[ARCHIVE_NAME_BYTES] = "*";
     if (place != NULL) {
+        if (msy_folder_hooks.is_unmounted(archive->space, place->collection)) {
+            suffix = " (its folder's directory is missing)";
+        } else if (msy_folder_hooks.is_working(archive->space, place->collection, true)) {
+            suffix = " (changed in its folder)";
+        }
         msy_references_show(place, name, sizeof name - strlen(suffix));
     }
-    memcpy(name + strlen(name), suffix, sizeof suffix);
+    memcpy(name + strlen(name), suffix, strlen(suffix) + 1);
     archive_add_gap(archive, archive->space, name);
 }
 
@@ -384,7 +389,9 @@ bool msy_files_archive_spares(struct msy_files_archive *archive, const struct ms
     }
     /* What the user has overwritten or deleted in a folder is not lost, but the archive has no
      * version of it. */
-    if (msy_folder_hooks.is_working(archive->space, place->collection, false)) {
+    if (msy_folder_hooks.is_working(archive->space, place->collection, false) ||
+        (archive->lacks_directory && /* Asking the peers again would cost seconds for each file. */
+         msy_folder_hooks.is_unmounted(archive->space, place->collection))) {
         msy_files_archive_add_changed(archive, place);
         return true;
     }
@@ -398,6 +405,11 @@ meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
 {
     char file[ARCHIVE_NAME_BYTES];
     char name[ARCHIVE_NAME_BYTES + MESHSYNC_NAME_BYTES_MAX + 1];
+    if (msy_folder_hooks.is_unmounted(archive->space, place->collection)) {
+        archive->lacks_directory = true;
+        msy_files_archive_add_changed(archive, place);
+        return MESHSYNC_OK;
+    }
     msy_references_show(place, file, sizeof file);
     (void)snprintf(name, sizeof name, "%s/%s", archive->space->name, file);
     if (archive->fetch_failure.status != MESHSYNC_OK) {

@@ -30,11 +30,12 @@ struct msy_files_archive {
     struct msy_frames frames;
     struct msy_exporter *exporter;
     struct msy_working_files *working;
-    struct msy_folder_files *folder_files; /* Those that a backup needs, by space. */
+    struct msy_needed_files *needed_files; /* Those that a backup needs, by space. */
     struct msy_elsewhere *elsewhere;       /* While a backup with files handles a space, or NULL. */
     meshsync_error fetch_failure;          /* Why the last fetch for a bundle failed, or OK. */
     char gap[120]; /* Names the first things that the archive lacks, or is "". */
     bool has_more_gaps;
+    bool lacks_directory; /* A file of a folder whose directory is missing could not be fetched. */
     struct msy_thread_guard guard;
 };
 
@@ -51,7 +52,7 @@ meshsync_status msy_files_archive_tick(struct msy_files_archive *archive);
 /* Commits the saved files of a space, and notes those that it misses as gaps. So is a failure,
  * which must not prevent the archive. Returns only E_CANCELLED and E_NO_MEMORY. */
 meshsync_status msy_files_archive_capture(struct msy_files_archive *archive, meshsync_space *space);
-/* Notes as a gap a file that has changed in its folder. `place` is NULL if it is unknown. */
+/* Notes as a gap a file that was replaced, or is gone from its folder. `place` may be NULL. */
 void msy_files_archive_add_changed(struct msy_files_archive *archive,
                                    const struct msy_cstore_place *place);
 /* Gets the files of a space, or NULL if it has no content store. Release them afterwards. */
@@ -73,7 +74,8 @@ meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct 
 /* True if the archive may lack a content that it should have. May note that as a gap. */
 bool msy_files_archive_spares(struct msy_files_archive *archive, const struct msy_cstore_info *info,
                               const struct msy_cstore_place *place);
-/* Fails because the file at `place` cannot be read. */
+/* Fails because the file at `place` cannot be read. If the directory of its folder is missing, this
+ * only notes a gap, so that the rest is saved. */
 meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
                                        const struct msy_cstore_place *place);
 /* Finds out whether a content is live or tagged. */

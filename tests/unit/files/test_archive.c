@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/buf.h"
+#include "files/references.h"
 
 static meshsync_error error;
 static meshsync_reference a, b, c;
@@ -357,6 +358,39 @@ static void a_cancelled_call_leaves_nothing(void **state)
     assert_int_not_equal(access(sites[1].path, F_OK), 0);
 }
 
+static bool collects_before_scan;
+
+/* A bundle calls this between reading the log and looking for the files of that state. */
+/* NOLINTBEGIN: the linker prescribes these names. */
+__typeof__(msy_references_show_all) __real_msy_references_show_all, __wrap_msy_references_show_all;
+
+void __wrap_msy_references_show_all(meshsync_snapshot *snapshot)
+{
+    meshsync_content_report report = {.size = sizeof report};
+    const meshsync_content_options drop = {.size = sizeof drop,
+                                           .flags = MESHSYNC_CONTENT_DROP_REPLACED};
+    if (collects_before_scan) {
+        collects_before_scan = false;
+        site_put_random(0, "a", 3, 5000, &c);
+        /* The first pass removes the bytes, and the second their record in the index. */
+        API_OK(meshsync_content_clean(sites[0].space, &drop, &report, &error));
+        API_OK(meshsync_content_clean(sites[0].space, &drop, &report, &error));
+    }
+    __real_msy_references_show_all(snapshot);
+}
+/* NOLINTEND */
+
+static void a_bundle_fails_for_a_file_that_is_collected_meanwhile(void **state)
+{
+    (void)state;
+    put_two();
+    collects_before_scan = true;
+    SAYS(MESHSYNC_E_STATE, "replaced meanwhile",
+         meshsync_bundle_create(sites[0].space, sites_scratch("stale"), NULL, NULL, &error));
+    create("whole", NULL, NULL);
+    COUNTS(info, 2, 0, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -369,6 +403,7 @@ int main(void)
         ARCHIVE_TEST(a_bare_backup_keeps_rules_and_pins),
         ARCHIVE_TEST(rules_and_pins_outlive_the_index),
         ARCHIVE_TEST(a_cancelled_call_leaves_nothing),
+        ARCHIVE_TEST(a_bundle_fails_for_a_file_that_is_collected_meanwhile),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
