@@ -127,6 +127,45 @@ def slow_clock(checks, node):
                         f"at {lag}, the TTL counts from the last commit")
 
 
+def before_the_first_sync(checks, place):
+    """The TTL arrives in a snapshot. The writes come from a client of a running node."""
+    hub, device = place.node("hub"), place.node("device")
+    hub.run("space", "create", "lab")
+    for name in "r", "t":
+        hub.run("collection", "lab", name, "--columns", "a:i8,b:i8", "--ttl", "1h")
+    for number in range(3):
+        hub.run("put", "lab", "r", "own", json.dumps({"a": number}), "--ttl", "off")
+    device.run("space", "join", "-", data=hub.run("space", "invite", "lab").out)
+    hub.run("space", "compact", "lab")
+    checks.that(device.start(), "the device starts")
+    for name in "r", "t":
+        device.run("collection", "lab", name, "--columns", "a:i8,b:i8")
+    device.run("put", "lab", "r", "early", '{"a": 1}')
+    device.run("put", "lab", "t", "never", '{"a": 1}', "--ttl", "off")
+    device.run("put", "lab", "t", "never", '{"b": 2}', "--update")
+    device.stop()
+    for source, target in (device, hub), (hub, device):
+        bundle = place.path(f"{os.path.basename(source.folder)}.bundle")
+        source.run("bundle", "create", "lab", bundle)
+        applied = target.json("bundle", "apply", bundle)
+    checks.equal(applied.one().get("installed"), 1, "the device installs a snapshot")
+    library, = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    for ahead in "+40m", "+80m":  # A node distrusts a clock that has jumped by over an hour.
+        with mock.patch.dict(os.environ, LD_PRELOAD=library, FAKETIME=ahead,
+                             FAKETIME_DONT_FAKE_MONOTONIC="1",
+                             ASAN_OPTIONS="verify_asan_link_order=0"):
+            checks.that(device.start(), "the device starts later")
+            device.run("put", "lab", "t", "clock", '{"a": 1}')
+            if ahead == "+40m":
+                time.sleep(1.5)  # Its first tick queues the row.
+                checks.equal(entries(device, "r"), 2, "the row lasts for its TTL")
+            else:
+                checks.that(until(lambda: entries(device, "r") == 1, 30), "and is then deleted")
+            device.stop()
+    checks.equal([device.run("get", "lab", *at).code for at in (("r", "own"), ("t", "never"))],
+                 [0, 0], "the rows without a TTL stay")
+
+
 def test(checks):
     shapes = Shapes()
     with Place("expiry") as place:
@@ -139,6 +178,7 @@ def test(checks):
         files(checks, shapes, first)
         ending(checks, first, place.node("second"))
         slow_clock(checks, place.node("slow"))
+        before_the_first_sync(checks, place)
 
 
 if __name__ == "__main__":

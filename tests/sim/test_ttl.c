@@ -271,6 +271,48 @@ static void what_is_written_again_stays(void **state)
     assert_int_equal(stored(0, "r"), 1);
 }
 
+static void a_policy_reaches_what_was_written_before_it_arrived(void **state)
+{
+    (void)state;
+    links(2, meshsync_sim_cut);
+    put(2, "older", 1, 0);
+    run(SOON_MS);
+    set_policy("r", (meshsync_policy){.ttl_ms = HOUR_MS});
+    put(2, "overdue", 2, 0);
+    run(HOUR_MS);
+    MUST(meshsync_sim_crash(sim, 2, MESHSYNC_SIM_KILL));
+    MUST(meshsync_sim_restart(sim, 2, &error));
+    put(2, "recent", 3, 0);
+    put(2, "renewed", 4, 0);
+    put(2, "longer", 5, DAY_MS);
+    MUST(meshsync_sim_settle(sim, MINUTE_MS, &error));
+    put(2, "never", 6, MESHSYNC_TTL_NONE);
+    put(1, "renewed", 7, DAY_MS);
+    run(2 * MINUTE_MS);
+    assert_true(get(0, "overdue") == 0 && get(0, "recent") == 3);
+    set_policy("r", (meshsync_policy){.ttl_ms = 2 * HOUR_MS});
+    run(HOUR_MS + 5 * MINUTE_MS);
+    assert_int_equal(get(0, "recent"), 3);
+    run(HOUR_MS);
+    for (uint32_t node = 0; node < NODES; node++) {
+        assert_int_equal(get(node, "recent"), 0);
+        assert_int_equal(stored(node, "r"), 4);
+    }
+}
+
+static void a_late_policy_spares_what_must_never_expire(void **state)
+{
+    (void)state;
+    links(2, meshsync_sim_cut);
+    set_policy("r", (meshsync_policy){.ttl_ms = MINUTE_MS});
+    put(2, "never", 1, 0);
+    put(2, "never", 2, MESHSYNC_TTL_NONE);
+    put(2, "usual", 3, 0);
+    MUST(meshsync_sim_settle(sim, MINUTE_MS, &error));
+    run(3 * MINUTE_MS);
+    assert_true(get(0, "never") == 2 && get(0, "usual") == 0);
+}
+
 static void a_condition_sees_what_reads_see(void **state)
 {
     const meshsync_condition absent = {.kind = MESHSYNC_IF_ABSENT};
@@ -610,6 +652,8 @@ int main(void)
         CASE(a_value_ends_everywhere_and_is_deleted_once),
         CASE(others_delete_it_when_its_writer_is_gone),
         CASE(what_is_written_again_stays),
+        CASE(a_policy_reaches_what_was_written_before_it_arrived),
+        CASE(a_late_policy_spares_what_must_never_expire),
         CASE(a_condition_sees_what_reads_see),
         CASE(a_policy_holds_for_later_puts_at_all_nodes),
         CASE(a_snapshot_keeps_its_time_and_a_tag_its_values),

@@ -29,6 +29,7 @@ void msy_request_reset(struct msy_request *request)
     request->mass = false;
     request->bulk = false;
     request->dry_run = false;
+    request->default_ttl = false;
     request->removals = (meshsync_bytes){NULL, 0};
     request->meta = (meshsync_bytes){NULL, 0};
     request->checks = (meshsync_bytes){NULL, 0};

@@ -67,6 +67,8 @@ struct msy_request {
     bool bulk;               /* True if the request writes many adjacent keys in order. */
     bool dry_run;            /* True if the deletion guard should check the removals without
                                 recording them. */
+    bool default_ttl;        /* True if its values lack an expiry time only where the collection
+                                had no TTL (replica/ttl_late_policy.h). */
     meshsync_bytes removals; /* Array of struct msy_removal for the guard; owned by the caller. */
     meshsync_bytes meta;     /* Raw msgpack map or empty; owned by the caller. */
     meshsync_bytes checks;   /* See leaf/read_checks.h. May be empty; owned by the caller. */

@@ -17,6 +17,7 @@
 #include "replica/intent_exact.h"
 #include "replica/stale_reads.h"
 #include "replica/supersede.h"
+#include "replica/ttl_late_policy.h"
 #include "store/prefetch.h"
 #include "wire/change_ahead.h"
 #include "wire/msgpack_check.h"
@@ -489,6 +490,10 @@ static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
     if (space->row.local) {
         return commit_note_local(replica, at->lsn);
     }
+    status = msy_late_ttl_note_commit(replica, space, &replica->change, !at->declines_ttl);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     msy_replica_log_change(replica, space, tip, "committing a change");
     replica->stats.changes_local += 1;
     replica->stats.changes_bytes += replica->change.bytes.len;
@@ -592,6 +597,7 @@ static meshsync_status commit_one(struct msy_commit *at, const struct msy_replic
                                   &error);
     }
     if (status == MESHSYNC_OK) {
+        at->declines_ttl |= !event->request->default_ttl;
         status = commit_apply_request(at, event->request);
         *taken = true;
     }

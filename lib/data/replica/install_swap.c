@@ -242,6 +242,10 @@ static meshsync_status swap_small_rows(struct msy_install_job *job)
     if (status == MESHSYNC_OK) {
         status = swap_rows(job, MSY_TABLE_NAMES, msy_bytes(key, 5), 1);
     }
+    key[4] = MSY_NAME_ROW_UNTIMED;
+    if (status == MESHSYNC_OK) {
+        status = swap_rows(job, MSY_TABLE_NAMES, msy_bytes(key, 5), 1);
+    }
     key[4] = MSY_NAME_ROW_PENDING; /* Without stubs, nothing is left to reconcile. */
     if (status == MESHSYNC_OK && job->legacy) {
         status = swap_rows(job, MSY_TABLE_NAMES, msy_bytes(key, 5), 1);

@@ -156,6 +156,7 @@ struct msy_space_state {
     bool guarded;              /* True if any collection has a delete guard. */
     bool redactions_proven;    /* True if the space is known to have no struct msy_unproven. */
     uint64_t admit_controls;   /* Value of `controls` at the last search for devices to admit. */
+    uint64_t ttl_controls;     /* Value of `controls` at the last search for late TTLs. */
     uint64_t erasure_controls; /* Value of `controls` at the last search for erasures. */
     uint64_t erasure_lsn;      /* LSN of the newest unfinished erasure, or 0 if none. */
     uint64_t erasure_since_ms; /* When a tick first found an unfinished erasure, or 0. */
@@ -420,6 +421,7 @@ struct msy_commit {
     bool flushed;             /* True if the state table reflects all earlier changes. */
     bool exact;               /* True if a write in the change lists the dots that it supersedes
                                  (replica/intent_exact.h). */
+    bool declines_ttl;        /* True if a request in the change lacks `default_ttl`. */
     struct msy_kill_budget kill_budget;
     meshsync_bytes meta;
 };

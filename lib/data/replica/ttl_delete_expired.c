@@ -6,6 +6,7 @@
 #include "replica/commit.h"
 #include "replica/common.h"
 #include "replica/intent.h"
+#include "replica/ttl_late_policy.h"
 #include "replica/ttl_schedule.h"
 
 enum {
@@ -91,6 +92,20 @@ static meshsync_status ttl_commit(struct ttl_run *at)
     return status;
 }
 
+/* Gets the expiry time of op `index` of the current change, or 0 if it has none. */
+static meshsync_status ttl_due(const struct ttl_run *at, uint32_t index, uint32_t record_flags,
+                               uint64_t *due_ms)
+{
+    const struct msy_op *op = &at->change.ops[index];
+    meshsync_bytes payload = op->payload;
+    *due_ms = op->kind == MSY_OP_VALUE ? msy_timed_open(&payload) : 0;
+    return op->kind == MSY_OP_VALUE && *due_ms == 0 && (record_flags & MSY_RECORD_LOCAL) != 0
+               ? msy_late_ttl_due(at->replica->txn, at->space->number,
+                                  at->change.collections[op->collection], at->change.header.hlc,
+                                  due_ms)
+               : MESHSYNC_OK;
+}
+
 /* Adds a delete to the request for the value written by op `index` of the change at `lsn`. Does
  * nothing if the value is no longer live. Sets *later if it is an edit that outlasts its time. */
 static meshsync_status ttl_op(struct ttl_run *at, uint64_t lsn, uint32_t index, bool *later)
@@ -108,8 +123,9 @@ static meshsync_status ttl_op(struct ttl_run *at, uint64_t lsn, uint32_t index, 
     status = msy_writeset_leaf(&at->replica->set, at->space->number, collection->number, op->path,
                                &leaf);
     const int64_t position = status == MESHSYNC_OK ? msy_leaf_find(&leaf->leaf, lsn, index) : -1;
-    bool expired = false;
-    if (position >= 0) {
+    meshsync_bytes payload = op->payload;
+    bool expired = position >= 0;
+    if (expired && msy_timed_open(&payload) != 0) {
         status = msy_leaf_entry_expired(at->replica->txn, msy_bytes(leaf->key, leaf->key_len),
                                         &leaf->leaf, (uint32_t)position, at->now_ms, &expired);
         *later = !expired;
@@ -141,9 +157,8 @@ static meshsync_status ttl_ops(struct ttl_run *at, uint64_t lsn, uint32_t record
     uint64_t next_ms = UINT64_MAX;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < at->change.ops_count && status == MESHSYNC_OK; i++) {
-        meshsync_bytes payload = at->change.ops[i].payload;
-        const uint64_t due_ms =
-            at->change.ops[i].kind == MSY_OP_VALUE ? msy_timed_open(&payload) : 0;
+        uint64_t due_ms = 0;
+        status = ttl_due(at, i, record_flags, &due_ms);
         if (due_ms > at->now_ms || (due_ms != 0 && !ttl_has_space(at))) {
             next_ms = due_ms < next_ms ? due_ms : next_ms;
         } else if (due_ms != 0) {
@@ -202,16 +217,18 @@ static meshsync_status ttl_load(struct ttl_run *at, uint64_t lsn, struct msy_rec
 
 /* Sets *live if the current change still has a live value with a TTL. If peers have deleted all
  * such values, the change needs no further check. */
-static meshsync_status ttl_has_live(struct ttl_run *at, uint64_t lsn, bool *live)
+static meshsync_status ttl_has_live(struct ttl_run *at, uint64_t lsn, uint32_t record_flags,
+                                    bool *live)
 {
     meshsync_status status = MESHSYNC_OK;
     *live = false;
     for (uint32_t i = 0; i < at->change.ops_count && !*live && status == MESHSYNC_OK; i++) {
         const struct msy_op *op = &at->change.ops[i];
-        meshsync_bytes payload = op->payload;
         struct msy_ws_leaf *leaf = NULL;
         uint32_t collection = 0;
-        if (msy_timed_open(&payload) == 0) {
+        uint64_t due_ms = 0;
+        status = ttl_due(at, i, record_flags, &due_ms);
+        if (due_ms == 0) {
             continue;
         }
         status = msy_control_number(at->replica->txn, at->space->number,
@@ -243,7 +260,7 @@ static meshsync_status ttl_row(struct ttl_run *at, struct msy_ttl_entry due)
         if (status != MESHSYNC_E_REFUSED) {
             return status;
         }
-        status = ttl_has_live(at, due.lsn, &again);
+        status = ttl_has_live(at, due.lsn, record.flags, &again);
     }
     if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && !again)) {
         return MESHSYNC_OK;
@@ -271,11 +288,15 @@ meshsync_status msy_ttl_tick(struct msy_replica *replica)
 {
     const uint64_t now_ms = ttl_horizon(replica);
     struct msy_ttl_entry due;
-    if (!msy_store_timed(replica->txn) || msy_store_flagged_space(replica->store) != 0) {
+    if (msy_store_flagged_space(replica->store) != 0) {
         return MESHSYNC_OK; /* Expire nothing during a repair. A damaged leaf could fail the tick,
                                which would block the repair. */
     }
-    meshsync_status status = msy_ttl_queue_first(replica->txn, &due);
+    meshsync_status status = msy_late_ttl_tick(replica);
+    if (status != MESHSYNC_OK || !msy_store_timed(replica->txn)) {
+        return status;
+    }
+    status = msy_ttl_queue_first(replica->txn, &due);
     if (status != MESHSYNC_OK || due.at_ms > now_ms) {
         return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }

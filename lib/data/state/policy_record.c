@@ -78,6 +78,7 @@ static meshsync_status policy_choose(struct msy_store_txn *txn, const struct msy
         if (leaf->entries[i].kind == MSY_CONTROL_KIND_VALUE && policy_parse(payload, &one) &&
             (!found || msy_sibling_compare(&order, &best) > 0)) {
             *policy = one;
+            policy->lsn = leaf->entries[i].lsn;
             best = order;
             found = true;
         }

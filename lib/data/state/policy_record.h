@@ -24,6 +24,7 @@ struct msy_policy {
                                                expire. */
     uint64_t history_ms;                    /* As in meshsync_policy. */
     struct msy_policy_guard guard;
+    uint64_t lsn;         /* Of the change that wrote the record. */
     uint32_t count;       /* Number of elements in the record. */
     meshsync_bytes first; /* The encoded retention elements, kept for rewriting the record. */
     meshsync_bytes last;  /* The encoded elements that follow the deletion guard's thresholds. The

@@ -137,6 +137,7 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
     txn->ttl_ms = 0;
     txn->due_ms = 0;
     txn->committed_ms = 0;
+    txn->work.request.default_ttl = true;
     txn->ttl_applied = false;
     txn->ttl_missed = false;
     txn->unchecked = false;
@@ -341,6 +342,7 @@ meshsync_status msy_txn_add_expiry(meshsync_txn *txn, meshsync_bytes *payload,
 {
     const uint64_t ttl_ms = txn->ttl_ms != 0 ? txn->ttl_ms : txn->policy_ttl_ms;
     if (txn->due_ms == 0 && (ttl_ms == 0 || ttl_ms == MESHSYNC_TTL_NONE)) {
+        txn->work.request.default_ttl &= ttl_ms == 0;
         return MESHSYNC_OK;
     }
     meshsync_status status = txn->due_ms == 0 && txn->committed_ms == 0

@@ -159,6 +159,7 @@ meshsync_status msy_row_write_payload(meshsync_txn *txn, const meshsync_value *v
                        : msy_txn_encode(txn, value, payload, error);
     *payload = msy_buf_bytes(&txn->value);
     if (kept_ms != NULL) {
+        txn->work.request.default_ttl &= *kept_ms != 0;
         txn->due_ms = *kept_ms; /* The transaction has none, or the row would not keep its own. */
         status = status == MESHSYNC_OK && *kept_ms != 0 ? msy_txn_add_expiry(txn, payload, error)
                                                         : status;
