@@ -112,7 +112,9 @@ def lost_files(checks, place):
     must(node, "folder", "add", "s", str(work), "--collection", "g")
     must(node, "folder", "sync", "s")
     work.rename(work.with_name("elsewhere"))
-    refuses("s/g/in-place")
+    for words in (("backup",), ("bundle", "create", "s")):
+        answer = node.run(*words, place.path(f"incomplete.{words[0]}"))
+        checks.that(answer.code == 6 and "s/g/in-place" in answer.err, f"{words} lacks it", answer)
 
 
 def places(checks, place, a, work):
