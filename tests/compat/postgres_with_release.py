@@ -12,7 +12,7 @@ sys.path.insert(0, str(Path(releases.ROOT, "tests", "connect")))
 
 from harness import MESHNODE, Node, Place, concurrently, main, section
 from postgres_kit import Database
-from postgres_sink_cases import create, put, table, write
+from postgres_sink_cases import VERSION, create, put, table, write
 from servers import Postgres
 from test_postgres_capture import ALL, mark, names, settled, tables
 from test_postgres_sink import has, resynced, says
@@ -67,7 +67,7 @@ def pipeline(checks, server, program):
     equal("changes during the upgrade", "t", "empty")
     has(checks, out, {"1": {"v": "mark"}}, "no table is read again", "marked")
     db.sql("alter table secret rename to hidden; truncate empty")
-    out.sql("insert into t values ('stale', '0', 'v')")
+    out.sql(f"insert into t values ('stale', '0', '{VERSION}')")
     for name in ("pg", "out"):
         node.must("connector", "resync", name)
     equal("both keep what they wrote", "t", "empty", "marked")

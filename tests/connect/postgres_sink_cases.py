@@ -8,6 +8,7 @@ from harness import SEED, wait
 from postgres_kit import Database
 
 SHAPE = "key text primary key, value jsonb, version text"
+VERSION = "AQ" + "v" * 22  # It has the form of a commit's token.
 
 
 def table(db, name):
@@ -32,7 +33,8 @@ def create(node, *names, kind="register"):
 
 def batch(*events):
     return {"role": "sink", "events": [
-        *({"id": f"e{i}", "data": {"version": "v", **data}} for i, data in enumerate(events)),
+        *({"id": f"e{i}", "data": {"version": VERSION, **data}}
+          for i, data in enumerate(events)),
         {"flush": True}]}
 
 
@@ -139,9 +141,11 @@ def sink_concurrent_writers(checks, server):
     wait(lambda: {"done1", "done2"} <= set(db.node.values("t")))
     wanted = {line["key"]: line["value"] for line in db.node.run("export", "s", "t").lines()}
     db.expect(checks, lambda: table(db, "t"), wanted, "the table equals the export")
-    db.sql("delete from t where key = 'done0'; insert into t values ('stray')")
+    db.sql("delete from t where key = 'done0'; insert into t values ('mine', '1', null),"
+           "('noted', '2', 'by-hand'), ('gone', '3', 'reset-0123456789abcdef')")
     db.node.must("connector", "resync", "pg")
-    db.expect(checks, lambda: table(db, "t"), wanted, "a resync repairs the table")
+    db.expect(checks, lambda: table(db, "t"), {**wanted, "mine": 1, "noted": 2},
+              "a resync repairs the table, and keeps the user's rows")
     db.sql("drop table t")
     write(db.node, put("new", 1))
     db.expect(checks, lambda: table(db, "t"), {**wanted, "new": 1}, "a dropped table is refilled")

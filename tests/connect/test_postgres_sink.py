@@ -10,7 +10,7 @@ import signal
 
 from harness import SEED, SOAK, Place, concurrently, main, section
 from postgres_kit import Database
-from postgres_sink_cases import SHAPE, batch, create, put, row, table, write
+from postgres_sink_cases import SHAPE, VERSION, batch, create, put, row, table, write
 from servers import PgBouncer, Postgres
 
 
@@ -183,10 +183,11 @@ def safety_sweeps(checks, server):
     deliver(db, row("refused", 13, **reset), row("same", **reset),
             {**reset, "collection": "t", "key": "large", "too_large": True})
     end = {**reset, "op": "reset.end", "keys": True, "collections": ["t"], "all": True}
-    for other_rows, more in (("keep", ["b64:!"]), ("delete", [])):
-        deliver(db, end, other_rows=other_rows)
+    for settings, more in (({}, ["b64:!"]), ({"other_rows": "keep"}, ["b64:!"]),
+                           ({"other_rows": "delete"}, [])):
+        deliver(db, end, **settings)
         checks.equal(sorted(table(db, "t")), [*more, "heir", "large", "refused", "same"],
-                     other_rows)
+                     f"a reset with {settings}")
     checks.equal(table(db, "old_t"), {"k": 1}, "the tables of another prefix stay")
 
 
@@ -293,7 +294,7 @@ def safety_interrupted_resync(checks, server):
     db.expect(checks, lambda: db.sql("select count(*) from t"), "102", "the other node's resync")
     second.stop()
     second.configure().start(peers=[first.listen])
-    db.sql("insert into t values ('stale', '0', 'v')")
+    db.sql(f"insert into t values ('stale', '0', '{VERSION}')")
     first.configure(sink).must("reload")
     db.expect(checks, lambda: db.sql("select count(*) from t where key = 'stale'"), "0", "a sweep")
     checks.equal(db.sql("select count(*) from t"), "102", "no live row is deleted")
@@ -307,7 +308,7 @@ def safety_failover(checks, server):
     first.configure(sink).must("reload")
     has(checks, db, {"a": 1, "b": 2}, "only the owner has a row")
     first.stop()
-    db.sql("insert into t values ('stale', '0', 'v')")
+    db.sql(f"insert into t values ('stale', '0', '{VERSION}')")
     third = server.place.node("safe_failover3", None).join(second).start()
     ids = ", ".join(node.run("id").out.split()[0] for node in (second, first))
     write(second.configure(f"{sink}nodes = {ids}\n").start(), put("c", 3))
@@ -353,7 +354,8 @@ def safety_earlier_tables(checks, server):
     """The tables and the least rights that release 0.3 needed."""
     db, first, second, sink = two_nodes(checks, server, "safe_earlier")
     space = first.must("space", "list").one()["id"]
-    db.sql(f"""create table t ({SHAPE}, unique (value)); insert into t values ('a', '0', 'reset-0');
+    db.sql(f"""create table t ({SHAPE}, unique (value));
+        insert into t values ('a', '0', 'reset-{0:016}');
         comment on table t is 'meshsync sink pg of space {space[:16]}';
         create role modest login; grant select, insert, update, delete on t to modest""")
     db.login("modest")
@@ -427,7 +429,8 @@ def safety_changes_during_resync(checks, server):
     create(node, "big", "t")
     write(node, put("old", 1), *(put(f"{i:02}", "x" * 30000, "big") for i in range(60)))
     has(checks, db, {"old": 1}, "the first copy")
-    db.sql("insert into gate values ('00'), ('59'); insert into big values ('stale')")
+    db.sql("insert into gate values ('00'), ('59');"
+           f"insert into big values ('stale', '0', '{VERSION}')")
     node.must("connector", "resync", "pg")
     db.reports(checks, "closed")
     write(node, put("new", 1), {"op": "del", "collection": "t", "key": "old"})

@@ -266,6 +266,10 @@ static void batch_limit_locks(struct sink *sink, size_t tables)
     " '-_', '+/'), (length(key) - 1) / 4 * 4, '='), 'base64') ELSE convert_to(key, 'UTF8') END) "  \
     "= 1)"
 
+/* The versions that a sink writes: that of a reset or a retry, or a commit's token, which begins
+ * with the byte 1 and an actor's 16 bytes. Any other row is the user's. */
+#define BATCH_OURS " version ~ '^((reset|retry)-[0-9a-f]{16}|A[Q-Za-f][-_A-Za-z0-9]{22,})$'"
+
 /* Holds a delete for each row that the reset did not send. Tables that inherit are left alone.
  * Returns the number of rows that stay, because the node may never have seen them. */
 static int64_t batch_sweep_table(struct sink *sink, struct target *target, const char *prefix)
@@ -285,7 +289,7 @@ static int64_t batch_sweep_table(struct sink *sink, struct target *target, const
             " FROM @L WHERE kind = 'spared ' || #N AND target = #0) stale GROUP BY key"
             " HAVING NOT bool_or(spared)) t WHERE key IS NOT NULL",
             table, text_str(&target->name), version, prefix,
-            sink->keeps_others ? "AND version IS NOT NULL" : "", text_str(&sink->swept));
+            sink->keeps_others ? "AND" BATCH_OURS : "", text_str(&sink->swept));
         const int64_t kept = adopt_find_unproven(
             sink, table, text_str(&rows), strcmp(prefix, "\\x") == 0 && !sink->driver->many_spaces);
         (void)OUT_RUN(
@@ -521,7 +525,7 @@ void pg_sink_run(struct driver *driver)
     sink.driver = driver;
     sink.schema = driver_get(driver, "schema", "public");
     sink.prefix = driver_get(driver, "table_prefix", "");
-    sink.keeps_others = driver_get_choice(driver, "other_rows", "delete|keep") == 1;
+    sink.keeps_others = driver_get_choice(driver, "other_rows", "keep|delete") == 0;
     sink.trusts_node = driver_get_choice(driver, "unproven_rows", "keep|delete") == 1;
     if (*sink.schema == '\0' || strlen(sink.schema) > SINK_NAME_BYTES_MAX ||
         strlen(sink.prefix) > 32) {

@@ -76,8 +76,12 @@ static void review_table(struct sink *sink, struct target *target)
         driver_finding(sink->driver, DRIVER_UNKNOWN, name, "check again once it can be read", "%s",
                        text_str(&sink->error));
     } else {
+        const char *resync =
+            sink->keeps_others
+                ? "a resync replaces its rows, and deletes a sink's rows that the space lacks"
+                : "a resync replaces its rows, and deletes those that the space lacks";
         driver_finding(sink->driver, filled ? DRIVER_OVERWRITE : DRIVER_NOTE, name, NULL, "%s",
-                       filled ? "a resync replaces its rows, and deletes those that the space lacks"
+                       filled                   ? resync
                        : kind == TARGET_MISSING ? "the table would be created"
                                                 : "the empty table would be filled");
     }

@@ -143,7 +143,7 @@ enum target_kind target_inspect(struct sink *sink, struct target *target)
     } else {
         text_printf(&target->problem,
                     "table %s is not this sink's; set schema or table_prefix, or give "
-                    "it the comment '%s' to have it overwritten",
+                    "it the comment '%s' to let the sink write to it",
                     name, text_str(&sink->mark));
     }
     PQclear(found);
