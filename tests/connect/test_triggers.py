@@ -64,6 +64,39 @@ def program_reads_a_peers_tag(checks, place):
     checks.that(wait(lambda: result.read_text() == "tagged\n"), "meshnode needs no -d")
 
 
+def program_sees_the_folder(checks, place):
+    theirs, ours = Path(place.path("theirs")), Path(place.path("ours"))
+    writer = place.node("sharer")
+    writer.must("folder", "add", "s", theirs, "--collection", "files")
+    writer.start()
+    seen = Path(place.write("seen", ""))
+    node = place.node("trainer", space=None).join(writer).start()
+    node.must("folder", "add", "s", ours, "--collection", "files")
+
+    def publish(text):
+        (theirs / "data").write_text(text)
+        writer.must("folder", "sync", "s")
+
+    publish("1\n")
+    wait(lambda: (ours / "data").exists())
+    node.configure(section("sink", "x", driver="exec", collections="files", start="now",
+                           command="sh -c 'cat ours/data >> seen; echo run >> seen'"))
+    node.must("reload")
+    wait(lambda: node.connector("x")["state"] == "running")
+    ours.rename(away := ours.with_name("unmounted"))
+    publish("2\n")
+    wait(lambda: seen.read_text() or node.connector("x")["state"] == "waiting")
+    checks.that('the folder of "files" is behind' in (node.connector("x").get("error") or ""),
+                "a missing directory holds the trigger up", node.connector("x"))
+    away.rename(ours)
+    wait(lambda: "run" in seen.read_text())
+    checks.equal(seen.read_text(), "2\nrun\n", "the program reads the new file")
+    with open(ours / "log", "w", buffering=1) as log:
+        publish("3\n")
+        checks.that(wait(lambda: print("more", file=log) or "3" in seen.read_text()),
+                    "a growing local file does not hold it up")
+
+
 def debounce(checks, place):
     def sink(delay):
         return section("sink", "x", driver="exec", command="sh -c 'cat >> runs'", debounce=delay)
@@ -134,8 +167,8 @@ def time_zones(checks, place):
 def test(checks):
     with Place("triggers") as place:
         os.chmod(place.write("relay", RELAY), 0o755)
-        concurrently(checks, [tags, program_reads_a_peers_tag, debounce, scripts, mistakes,
-                              time_zones], place)
+        concurrently(checks, [tags, program_reads_a_peers_tag, program_sees_the_folder, debounce,
+                              scripts, mistakes, time_zones], place)
 
 
 main(test)

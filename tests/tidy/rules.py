@@ -29,7 +29,7 @@ MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_form
                       "bucket/bucket.h", "bucket/program.h", "bucket/worker.h",
                       "system/pulse.h", "system/thread.h", "table/erased_letter.h",
                       "files/shared_file.h", "folder/names.h", "system/file_writers.h",
-                      "fs/identity.h", "fs/range_lock.h", "node/git_ignore.h",
+                      "fs/identity.h", "fs/range_lock.h", "node/git_ignore.h", "folder/installed.h",
                       "api/backup.h", "archive/backup_place.h", "store/earlier_readers.h",
                       "table/row_batch.h", "table/column_event.h", "table/column_traits.h",
                       "table/load_base.h", "table/retype.h")

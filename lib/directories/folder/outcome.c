@@ -35,28 +35,31 @@ static bool outcome_differs(struct msy_folder *folder, const struct msy_folder_e
                                  S_ISREG(stamp.mode) || S_ISDIR(stamp.mode) || S_ISLNK(stamp.mode));
 }
 
-/* Fails for the first problem that matters. The folder keeps its state. */
-static meshsync_status outcome_check_problems(struct msy_folder *folder,
-                                              struct msy_folder_entry *entry, bool only_behind,
-                                              meshsync_error *error)
+/* Fails for the first problem or postponed key that matters. The folder keeps its state. */
+static meshsync_status outcome_check_rows(struct msy_folder *folder, struct msy_folder_entry *entry,
+                                          enum msy_row_kind kind, bool only_behind,
+                                          meshsync_error *error)
 {
     const meshsync_error reason = folder->reason;
     const int32_t state = folder->state;
     const bool has_queued = folder->has_queued;
     meshsync_status status = MESHSYNC_OK;
-    if (folder->saved.totals.problems == 0) {
+    if (kind == MSY_ROW_PROBLEM ? folder->saved.totals.problems == 0
+                                : folder->later_ms == UINT64_MAX) {
         return status;
     }
     const bool has_begun = msy_folder_begin(folder);
-    for (struct msy_row row = {.kind = MSY_ROW_PROBLEM};
+    for (struct msy_row row = {.kind = kind};
          has_begun && status == MESHSYNC_OK && msy_folder_next(folder, &row);) {
         msy_folder_record_get(&folder->rows, row.key, &entry->record);
         msy_folder_read_versions(folder, entry);
         if (only_behind ? outcome_is_behind(entry) : outcome_differs(folder, entry)) {
             char path[96];
             msy_text_escape(entry->record.path, path, sizeof path);
-            status = msy_fail_because(error, MESHSYNC_E_STATE, MESHSYNC_REASON_FOLDER_INCOMPLETE,
-                                      "'%s' is not synced: %s", path, entry->record.detail);
+            status =
+                msy_fail_because(error, MESHSYNC_E_STATE, MESHSYNC_REASON_FOLDER_INCOMPLETE,
+                                 "'%s' is not synced: %s", path,
+                                 kind == MSY_ROW_PROBLEM ? entry->record.detail : "it is in use");
         }
     }
     const meshsync_status ended = msy_folder_end(folder);
@@ -69,13 +72,18 @@ static meshsync_status outcome_check_problems(struct msy_folder *folder,
     return status;
 }
 
-bool msy_folder_has_installed(struct msy_folder *folder, struct msy_folder_entry *entry)
+/* A local file that keeps growing is postponed again and again, but is not behind. */
+bool msy_folder_has_installed(struct msy_folder *folder, struct msy_folder_entry *entry,
+                              meshsync_error *cause)
 {
     const bool is_resting = folder->state == MESHSYNC_FOLDER_IDLE ||
-                            (folder->state == MESHSYNC_FOLDER_SYNCING && !folder->has_queued &&
-                             folder->later_ms == UINT64_MAX);
-    return is_resting && folder->saved.totals.pending == 0 &&
-           outcome_check_problems(folder, entry, true, NULL) == MESHSYNC_OK;
+                            (folder->state == MESHSYNC_FOLDER_SYNCING && !folder->has_queued);
+    if (!is_resting || folder->saved.totals.pending > 0) {
+        *cause = folder->reason;
+        return false;
+    }
+    return outcome_check_rows(folder, entry, MSY_ROW_PROBLEM, true, cause) == MESHSYNC_OK &&
+           outcome_check_rows(folder, entry, MSY_ROW_LATER, true, cause) == MESHSYNC_OK;
 }
 
 meshsync_status msy_folder_judge(struct msy_folder *folder, struct msy_folder_entry *entry,
@@ -93,5 +101,5 @@ meshsync_status msy_folder_judge(struct msy_folder *folder, struct msy_folder_en
         return msy_fail_because(error, MESHSYNC_E_STATE, MESHSYNC_REASON_FOLDER_INCOMPLETE, "%s",
                                 folder->reason.message);
     }
-    return outcome_check_problems(folder, entry, false, error);
+    return outcome_check_rows(folder, entry, MSY_ROW_PROBLEM, false, error);
 }

@@ -8,7 +8,9 @@
 /* Does the work of msy_folder_conclude(), on the folder thread. */
 meshsync_status msy_folder_judge(struct msy_folder *folder, struct msy_folder_entry *entry,
                                  meshsync_error *error);
-/* True if the last step has left no change of the collection to be applied to the directory. */
-bool msy_folder_has_installed(struct msy_folder *folder, struct msy_folder_entry *entry);
+/* True if the last step has left no change of the collection to be applied to the directory.
+ * Otherwise `cause`, which is not NULL, may say why. */
+bool msy_folder_has_installed(struct msy_folder *folder, struct msy_folder_entry *entry,
+                              meshsync_error *cause);
 
 #endif

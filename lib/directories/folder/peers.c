@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds out how far a directory has come, but only while a peer waits for it. */
+/* Finds out how far a directory has come, but only while a peer or a trigger waits for it. */
 #include "folder/peers.h"
 
 #include <sys/eventfd.h>
@@ -34,8 +34,14 @@ uint64_t msy_folder_peers_step(struct msy_folders *folders, struct msy_folder_sl
     const bool is_asked =
         atomic_exchange(&slot->is_asked, false) && peers_find_lsn(slot->folder->space, NULL, &lsn);
     const uint64_t due_ms = msy_folder_step(slot->folder, &folders->entry);
-    if (is_asked && msy_folder_has_installed(slot->folder, &folders->entry)) {
-        atomic_store(&slot->installed_lsn, lsn);
+    if (is_asked) {
+        meshsync_error behind = {0};
+        if (msy_folder_has_installed(slot->folder, &folders->entry, &behind)) {
+            atomic_store(&slot->installed_lsn, lsn);
+        }
+        (void)pthread_mutex_lock(&folders->lock);
+        slot->behind = behind;
+        (void)pthread_mutex_unlock(&folders->lock);
     }
     return due_ms;
 }
@@ -77,4 +83,24 @@ bool msy_folder_peers_answer(meshsync_space *space, const uint8_t *id)
     }
     (void)pthread_mutex_unlock(&folders->lock);
     return answer;
+}
+
+meshsync_status msy_folder_peers_check(meshsync_space *space, const char *collection, uint64_t *lsn,
+                                       meshsync_error *error)
+{
+    struct msy_folders *folders = msy_folders_of(space->node);
+    meshsync_status status = MESHSYNC_OK;
+    if (*lsn == 0 && !peers_find_lsn(space, NULL, lsn)) {
+        return msy_fail(error, MESHSYNC_E_IO, "cannot read the node's last change");
+    }
+    (void)pthread_mutex_lock(&folders->lock);
+    struct msy_folder_slot *slot = msy_folders_find(folders, space, collection, error);
+    if (slot != NULL && !peers_decide(folders, slot, MSY_QUESTION_HAS_INSTALLED, *lsn)) {
+        const char *cause =
+            slot->info.state >= MESHSYNC_FOLDER_WAITING ? slot->info.reason : slot->behind.message;
+        status = msy_fail(error, MESHSYNC_E_TIMEOUT, "the folder of \"%s\" is behind: %s",
+                          collection, cause[0] != 0 ? cause : "files are being synced");
+    }
+    (void)pthread_mutex_unlock(&folders->lock);
+    return status;
 }

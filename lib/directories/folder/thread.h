@@ -20,8 +20,9 @@ struct msy_folder_slot {
     uint64_t waited_ms;     /* When a call last waited in vain, or 0. */
     uint64_t step_ms;       /* When the current step began, or 0. */
     bool wants_scan;
-    _Atomic bool is_asked;          /* A peer waits for `installed_lsn` to grow. */
+    _Atomic bool is_asked;          /* A peer or a trigger waits for `installed_lsn` to grow. */
     _Atomic uint64_t installed_lsn; /* The directory has all changes up to this one. */
+    meshsync_error behind;          /* Why it has not come further, if that is known. */
 };
 
 /* Runs on the folder thread, between two steps. */

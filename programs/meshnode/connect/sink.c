@@ -107,7 +107,10 @@ static bool sink_burst(struct sink *sink, enum sink_pause *pause)
     sink->others = true;
     for (int i = 0; good && *pause == PAUSE_NONE && i < BURST_STEPS; i++) {
         good = sink->made != NULL || sink_step(sink, pause);
-        if (good && sink->made != NULL) {
+        if (good && sink->made != NULL && sink_folder_holds(sink)) {
+            *pause = PAUSE_DRIVER; /* Earlier transactions need not wait. */
+            good = sink->made->lsn == sink->window.lsn || sink_window_flush(sink);
+        } else if (good && sink->made != NULL) {
             good = sink_window_send(sink);
             sent = sent || sink->made == NULL;
             if (sink->made != NULL || connector_unsent(sink->connector) >= BURST_BYTES) {
@@ -178,6 +181,8 @@ static void sink_report(struct sink *sink, enum sink_pause pause)
             const uint64_t complete = sink->feed.complete_lsn;
             record_delivered(sink->record, oldest->lsn <= complete ? oldest->lsn - 1 : complete);
         }
+    } else if (sink->folder.since_ms != 0) {
+        connector_behind(sink->connector, sink->made->since_ms);
     } else if (pause == PAUSE_IDLE) {
         connector_behind(sink->connector, sink->turns.backlog_ms);
         record_delivered(sink->record, UINT64_MAX);
@@ -207,7 +212,10 @@ static bool sink_wait(struct sink *sink, enum sink_pause pause)
     } else {
         timeout_ms = STALL_MS;
     }
-    const bool good = record_wait(sink->record, true, fds, count, timeout_ms);
+    /* While a folder holds the sink up, the driver's silence is no stall. */
+    const bool held = sink->folder.since_ms != 0;
+    const bool good =
+        record_wait(sink->record, !held, fds, count, held ? sink_folder_poll_ms(sink) : timeout_ms);
     if (pause == PAUSE_IDLE) {
         sink->woken_ms = local_now_us() / 1000;
         if (sink->skip_ms == 0 && fds[0].revents != 0) {

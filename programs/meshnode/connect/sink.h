@@ -139,6 +139,14 @@ struct sink_turns {
     char problem[400];   /* Why a space is left out. */
 };
 
+/* A trigger's wait for a synced folder. Times are monotonic. */
+struct sink_folder {
+    uint64_t lsn;       /* The change that the directory must show, or 0 for the last one. */
+    uint64_t since_ms;  /* 0 unless `made` is held. */
+    uint64_t report_ms; /* The earliest time to show another cause. */
+    char shown[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
+};
+
 struct sink {
     struct connector *connector;
     struct record *record;
@@ -155,6 +163,7 @@ struct sink {
     struct sink_replica replica;
     struct sink_values values;
     struct sink_turns turns;
+    struct sink_folder folder;
     meshsync_queue *notices; /* Node events, or NULL. */
     bool others;             /* Node events or retries may be waiting. */
     uint64_t moved_ms;       /* When the sink was last able to send. */
@@ -204,6 +213,12 @@ bool sink_feed_peek(struct sink *sink);
 /* Moves `read` past the peeked event, and makes it if it is wanted. */
 bool sink_feed_take(struct sink *sink);
 void sink_feed_close(struct sink *sink);
+
+/* ---- sink_folder.c ---- */
+/* Whether `made` must wait for a folder. The connector then shows the cause. */
+bool sink_folder_holds(struct sink *sink);
+/* The time until the next look at the folder that holds `made`. */
+int sink_folder_poll_ms(const struct sink *sink);
 
 /* ---- sink_tag.c ---- */
 /* Sets *key, and returns true if the settings select this tag or alias. */
