@@ -149,6 +149,25 @@ static meshsync_status copy_item(void *user, const struct msy_side_item *item)
                : status;
 }
 
+/* A merge takes all that NAME.base holds for the source's data, and the copy may have replaced a
+ * write. So a branch that anything else has written to since NAME.part stays unfinished. */
+static meshsync_status copy_check_undisturbed(struct copy *copy, const char *name)
+{
+    const struct msy_branch_call *call = &copy->call;
+    bool disturbed = false;
+    meshsync_status status = msy_branch_find_early_write(call, name, &copy->tags, &disturbed);
+    if (status != MESHSYNC_OK || !disturbed) {
+        return status;
+    }
+    status = meshsync_tag_delete(call->space, copy->tags.base, NULL, call->error);
+    return status == MESHSYNC_OK
+               ? msy_fail(call->error, MESHSYNC_E_EXISTS,
+                          "\"%s\" was written to before its creation had finished: save those "
+                          "writes, delete the branch, and create it again",
+                          name)
+               : status;
+}
+
 static meshsync_status copy_run(struct copy *copy, const char *source, const char *name,
                                 const char *version)
 {
@@ -201,6 +220,7 @@ meshsync_status meshsync_branch_create(meshsync_space *space, const char *source
     if (status == MESHSYNC_OK && !copy.tags.has_base) {
         status = copy_run(&copy, source, name, given.version);
     }
+    status = status == MESHSYNC_OK ? copy_check_undisturbed(&copy, name) : status;
     msy_branch_batch_abort(&copy.batch);
     msy_side_close(&copy.branch);
     msy_side_close(&copy.source);

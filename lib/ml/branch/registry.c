@@ -75,7 +75,7 @@ meshsync_status msy_branch_may_tag(const struct msy_branch_call *call, uint64_t 
                : status;
 }
 
-/* ---- Earlier merges ---- */
+/* ---- The history of a branch ---- */
 
 static bool registry_wrote(const meshsync_history_change *change, const char *name)
 {
@@ -85,6 +85,32 @@ static bool registry_wrote(const meshsync_history_change *change, const char *na
         }
     }
     return false;
+}
+
+meshsync_status msy_branch_find_early_write(const struct msy_branch_call *call, const char *name,
+                                            const struct msy_branch_tags *tags, bool *found)
+{
+    meshsync_version_position part = {.size = sizeof part}, base = {.size = sizeof base};
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    meshsync_error *error = call->error;
+    meshsync_status status =
+        meshsync_version_locate(call->space, tags->part, NULL, 0, &part, error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_version_locate(call->space, tags->base, NULL, 0, &base, error)
+                 : status;
+    status = status == MESHSYNC_OK ? meshsync_history_open(call->space, NULL, NULL, &history, error)
+                                   : status;
+    *found = false;
+    while (status == MESHSYNC_OK && !*found &&
+           (status = meshsync_history_next(history, &change, error)) == MESHSYNC_OK &&
+           change.lsn > part.named) {
+        const char *job = change.lineage->job;
+        *found = change.lsn <= base.named && registry_wrote(&change, name) &&
+                 (job == NULL || strcmp(job, "branch") != 0);
+    }
+    meshsync_history_close(history);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 static bool registry_is_merge_of(const meshsync_lineage *lineage, const char *name)

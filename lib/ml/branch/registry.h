@@ -42,6 +42,9 @@ const char *msy_branch_undo_note(const meshsync_history_change *change);
 meshsync_status msy_branch_old_merge(const struct msy_branch_call *call, const char *name,
                                      const struct msy_branch_tags *tags,
                                      struct msy_branch_old *old);
+/* Looks between NAME.part and NAME.base for a write to the branch that is not part of the copy. */
+meshsync_status msy_branch_find_early_write(const struct msy_branch_call *call, const char *name,
+                                            const struct msy_branch_tags *tags, bool *found);
 /* Fails unless this device may tag and has the given rights. */
 meshsync_status msy_branch_may_tag(const struct msy_branch_call *call, uint64_t rights);
 

@@ -90,6 +90,31 @@ static void test_interruptions(void **state)
     assert_int_equal(entries("rows"), 2 * KEYS);
 }
 
+static int32_t write_to_the_copy(void *written)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    if (!*(bool *)written && meshsync_collection_find(space, "b", &info, NULL) == MESHSYNC_OK) {
+        put("b", "early", 1);
+        *(bool *)written = true;
+    }
+    return 0;
+}
+
+static void test_a_write_during_the_copy_is_not_taken_for_the_base(void **state)
+{
+    bool written = false;
+    const meshsync_branch_options copy = {
+        .size = sizeof copy, .interrupt = write_to_the_copy, .user = &written};
+    (void)state;
+    fill("rows", "old");
+    API_FAILS(MESHSYNC_E_EXISTS, meshsync_branch_create(space, "rows", "b", &copy, &error));
+    assert_int_equal(entries("b"), KEYS + 1);
+    API_FAILS(MESHSYNC_E_STATE, meshsync_branch_merge(space, "b", NULL, &report, &error));
+    API_FAILS(MESHSYNC_E_EXISTS, meshsync_branch_create(space, "rows", "b", NULL, &error));
+    API_OK(meshsync_branch_delete(space, "b", &error));
+    API_OK(meshsync_branch_create(space, "rows", "b", NULL, &error));
+}
+
 static int32_t write_meanwhile(void *user, const meshsync_path *path)
 {
     (void)user;
@@ -207,6 +232,7 @@ static void test_bad_arguments(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {CASE(test_interruptions),
+                                       CASE(test_a_write_during_the_copy_is_not_taken_for_the_base),
                                        CASE(test_a_racing_write_is_not_overwritten),
                                        CASE(test_fields),
                                        CASE(test_columns),
