@@ -31,6 +31,9 @@ _MARKERS = {  # Hidden folders which show that the files are not simply the rows
                        "the rows with Spark",
     ".hoodie": "the files belong to a Hudi table, so they may hold deleted rows: export the rows "
                "with Hudi"}
+# The work folders of other committers: Spark's partition overwrite, Hive, and S3A's "magic".
+_STAGING = re.compile(r"\.spark-staging-|\.hive-staging|__magic")
+_STARTED = re.compile(r"(.*/)?_started_(\d+)")  # Databricks writes the files in place after this.
 _WIDTH = re.compile(r"large_|half|u(?=int)|\d+|\[[mun]?s")  # What the types of one kind differ in.
 _PARSED = re.compile(r"bool|[iu]\d|f[48]|decimal\(.*\)")
 _SPLIT_VALUE = re.compile(r"=[^/]*/[^/=]*/")  # Dask does not escape a / in a partition's value.
@@ -39,8 +42,25 @@ _NO_VALUE = ("", "null", "none", "nan", "nat", "<na>")  # How programs print a m
 _Partition = dict[str, str | None]
 
 
-def check_finished(place: Place, tree: Iterable[str]) -> None:
+def _unfinished_job(tree: list[str]) -> str | None:
+    """Return a work folder, or the start marker of a transaction that has not been committed."""
+    known = set(tree)
+    for path in tree:
+        *folders, _ = path.split("/")
+        for depth, folder in enumerate(folders, 1):
+            if _STAGING.match(folder) and "=" not in folder:
+                return "/".join(folders[:depth])
+        started = _STARTED.fullmatch(path)
+        if started and f"{started[1] or ''}_committed_{started[2]}" not in known:
+            return path
+    return None
+
+
+def check_finished(place: Place, tree: list[str]) -> None:
     """Refuse files that a marker in `tree`, or around the place, shows to be no table's rows."""
+    if marker := _unfinished_job(tree):
+        raise Invalid(f"{place.url}/{marker} shows that {_MARKERS['_temporary']}, or pass a list "
+                      "of the files to load")
     found = {folder: f"{place.url}/{path.partition(f'{folder}/')[0]}{folder}"
              for path in tree for folder in path.split("/")[:-1] if folder in _MARKERS}
     for name in _MARKERS:

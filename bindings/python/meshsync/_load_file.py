@@ -293,8 +293,9 @@ def _matches(pattern: str) -> Files:
     paths = sorted(map(os.path.abspath, filter(os.path.isfile, glob.glob(pattern, recursive=True))))
     parents = {one for path in paths for one in PurePath(os.path.relpath(path, folder)).parents}
     check_finished(Directory(folder), [
-        f"{parent / name}/" for parent in sorted(parents) for name in os.listdir(folder / parent)
-        if not is_data(f"{name}/") and os.path.isdir(folder / parent / name)])
+        f"{parent / name}{'/' if os.path.isdir(folder / parent / name) else ''}"
+        for parent in sorted(parents) for name in os.listdir(folder / parent)
+        if not is_data(f"{name}/")])
     return Files(folder, paths)
 
 

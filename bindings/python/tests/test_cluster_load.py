@@ -213,13 +213,27 @@ def test_the_files_of_a_delta_table_are_not_taken_for_its_rows(space, site):
             space.table(name).load(url, key="id")
 
 
-@pytest.mark.parametrize("marker", ("_temporary", "_spark_metadata", ".hoodie"))
+@pytest.mark.parametrize("marker", ("_temporary", "_spark_metadata", ".hoodie", "__magic",
+                                    ".spark-staging-5f0c", ".hive-staging_hive_7"))
 def test_a_marker_at_any_depth_refuses_the_folder(space, site, tmp_path, marker):
     site.put("day=1/0.parquet", (write_parts(tmp_path / "one", [1]) / "0.parquet").read_bytes())
     site.put(f"day=1/{marker}/0/x", b"x")
     with pytest.raises(ms.Invalid, match=f"/day=1/{marker} shows that"):
         results(space).load(site.url)
     assert not results(space)
+
+
+@pytest.mark.parametrize("pattern", ("", "/*/*.parquet"))
+def test_a_transaction_must_be_committed(space, tmp_path, pattern):
+    (tmp_path / "job").mkdir()
+    part = write_parts(tmp_path / "job" / "day=1", [1])
+    (part / "_started_42").touch()
+    (part / "_committed_41").touch()
+    with pytest.raises(ms.Invalid, match="/day=1/_started_42 shows that"):
+        results(space).load(f"{tmp_path}/job{pattern}")
+    (part / "_committed_42").touch()
+    results(space).load(f"{tmp_path}/job{pattern}")
+    assert results(space)
 
 
 def test_a_delta_version_whose_files_are_gone(space, site):
