@@ -396,7 +396,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_replace(meshsync
 
 /**
  * Use the recovery key to make this device an administrator of level 1, and optionally to revoke
- * another device.
+ * another device. No revocation affects a copy of the key, whose holder can return and read all
+ * that a storage gets later. To retire the key, move the data to a new space.
  *
  * @param[in] key      The recovery key from meshsync_space_create_with(). Letter case, spaces and
  *                     dashes are ignored.

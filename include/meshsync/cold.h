@@ -23,7 +23,7 @@ MESHSYNC_BEGIN_DECLS
 /** Receives one object of a listing. A result other than MESHSYNC_OK must end the listing. */
 typedef meshsync_status (*meshsync_cold_listed_fn)(void *listing, const char *name, uint64_t bytes);
 
-/** Store an object atomically. Return MESHSYNC_OK only once it is durable. */
+/** Store or replace an object atomically. Return MESHSYNC_OK only once it is durable. */
 typedef meshsync_status (*meshsync_cold_put_fn)(void *user, const char *name, meshsync_bytes bytes,
                                                 meshsync_error *error);
 /**

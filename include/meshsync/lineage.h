@@ -45,8 +45,9 @@ typedef struct meshsync_lineage_step {
     meshsync_token first;                   /**< The version that the first commit created. */
     meshsync_token version;                 /**< The version that the last commit created. */
     uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The writing device. */
-    int32_t unknown_version; /**< 1 if the input's version is unknown to this node, or is a name
-                                  that was created or moved after one of the commits. */
+    int32_t unknown_version; /**< 1 if the input's version is unknown to this node, is a name that
+                                  was created or moved after one of the commits, or could be placed
+                                  only by timestamps that may be wrong. */
     int32_t reserved;        /**< Always 0. */
 } meshsync_lineage_step;
 
@@ -86,7 +87,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_lineage_next(meshsync_l
 
 /**
  * Find out whether compaction has cut the history that the query read. An upstream query at a tag
- * is complete if the lineage of the tag was kept.
+ * is complete if the lineage of the tag was kept, along with its order.
  *
  * @param[out] before_ms  Receives 0 if the result is complete. Otherwise, commits before this Unix
  *     time may be missing, along with the steps that only they lead to.

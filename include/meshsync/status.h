@@ -115,10 +115,10 @@ typedef enum meshsync_reason {
     MESHSYNC_REASON_HANDSHAKE = 63,          /**< The connection ended during the handshake. */
     MESHSYNC_REASON_READ_KEY_UNLISTED = 64,  /**< The relay does not list this read key. */
     MESHSYNC_REASON_PEER_TOO_OLD = 65,       /**< A peer's release is older than 0.5. */
-    MESHSYNC_REASON_SYNC_INCOMPLETE = 70,    /**< A sync round has left something to do. */
+    MESHSYNC_REASON_SYNC_INCOMPLETE = 70,    /**< A sync or a push has left something to do. */
     MESHSYNC_REASON_ONLY_COPY = 71,          /**< The call would destroy the only known copy. */
     MESHSYNC_REASON_FOLDER_INCOMPLETE = 78,  /**< A folder has synced all that it can. */
-    MESHSYNC_REASON_TAG_INCOMPLETE = 79,     /**< A tag would lack files, and was not made. */
+    MESHSYNC_REASON_TAG_INCOMPLETE = 79,     /**< A tag lacks files, or would and was not made. */
     MESHSYNC_REASON_HELD_OUTDATED = 80,      /**< A file may be deleted or erased data. */
     MESHSYNC_REASON_HELD_IGNORED = 81,       /**< A file was or should be ignored. */
     MESHSYNC_REASON_LINK_OUTSIDE = 82        /**< A link may lead out of its folder. */

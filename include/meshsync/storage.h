@@ -32,9 +32,10 @@ typedef enum meshsync_storage_flag {
     MESHSYNC_STORAGE_RECEIVE = 16777216,  /**< Only read the storage. */
     MESHSYNC_STORAGE_NO_FILES = 33554432, /**< Transfer only changes and keys. */
     MESHSYNC_STORAGE_COMPACT = 67108864,  /**< Replace the log with one envelope now. */
-    MESHSYNC_STORAGE_REPAIR = 134217728   /**< Read the whole log again, replace it, and delete the
-                                               envelopes that cannot be used. Their authors upload
-                                               those changes again at their next visit. */
+    MESHSYNC_STORAGE_REPAIR = 134217728   /**< Read the whole log again, replace it, and delete its
+                                               damaged envelopes. If one may have changes that this
+                                               node lacks, delete nothing, and fail with
+                                               MESHSYNC_REASON_ONLY_COPY. */
 } meshsync_storage_flag;
 
 /**
@@ -105,6 +106,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_locate(meshsync
  * @retval MESHSYNC_E_UNREACHABLE    The storage does not answer, or is not at its URL.
  * @retval MESHSYNC_E_REFUSED        This device lacks a key or a right.
  * @retval MESHSYNC_E_STORE_CORRUPT  An object is damaged or missing, so this node may be behind.
+ * @retval MESHSYNC_E_STATE          With MESHSYNC_REASON_TAG_INCOMPLETE, the uploads are done, but
+ *                                   a tag of this device lacks files.
  * @retval MESHSYNC_E_TIMEOUT        With MESHSYNC_REASON_SYNC_INCOMPLETE, the uploads are done, but
  *                                   this node still lacks a file that its rules want, or the
  *                                   storage lacks a live or tagged file.

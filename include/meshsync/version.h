@@ -337,8 +337,8 @@ typedef struct meshsync_version_position {
                          0 for a token or a time. */
     uint64_t kept;  /**< See meshsync_history_locate(). Since 0.4. */
     uint64_t old_changes; /**< For a tag, the number of changes outside it that releases before 0.4
-                               wrote, including discarded ones. Only meshsync_version_locate()
-                               without bounds sets it. Since 0.4. */
+                               wrote, including discarded ones. meshsync_version_locate() sets it
+                               only without bounds. See also meshsync_history_locate(). Since 0.4. */
 } meshsync_version_position;
 
 /** The part of one device's changes that a version includes. */
@@ -367,19 +367,22 @@ meshsync_version_locate(meshsync_space *space, const char *version, meshsync_ver
                         size_t count, meshsync_version_position *position, meshsync_error *error);
 
 /**
- * Open a history of the tagged changes that compaction has discarded, as far as their lineage was
- * kept. It is like the history of a space, but is in no order, and `lsn` and `local` are 0.
+ * Open the history of a space together with the tagged changes that compaction has discarded, as
+ * far as their lineage was kept. Changes come newest first, in an order that follows causality.
+ * `lsn` is a change's position in that order, or 0 if only a timestamp that may be wrong places it.
+ * meshsync_history_locate() then gives the guessed position of its version. `local` is 0 for a
+ * discarded change.
  *
- * @threads Any. Reads all kept lineage into memory.
+ * @threads Any. Reads all kept lineage, and the headers of all changes, into memory.
  * @since 0.4
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_history_open_kept(
     meshsync_space *space, meshsync_history **history, meshsync_error *error);
 
 /**
- * Find a version like meshsync_version_locate(), but give all positions as HLC timestamps, which
- * discarded changes have too. If @p count is 0, position->kept is 1 for a tag whose whole lineage
- * is kept.
+ * Find a version like meshsync_version_locate(), but give the positions of @p history. If @p count
+ * is 0, position->kept is 1 for a tag whose whole lineage is kept. position->old_changes is not 0
+ * if the version ends in a change whose position is a guess.
  *
  * @param[in] history  A result of meshsync_history_open_kept().
  *

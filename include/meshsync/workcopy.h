@@ -176,9 +176,12 @@ typedef struct meshsync_workcopy_report {
  * @retval MESHSYNC_E_EXISTS    Another version has the tag.
  * @retval MESHSYNC_E_INVALID   The path is empty, or has a file that cannot be recorded.
  * @retval MESHSYNC_E_BUSY      A file changed during the call.
- * @retval MESHSYNC_E_STATE     A pull was interrupted, or the path is a synced folder.
+ * @retval MESHSYNC_E_STATE     A pull was interrupted, or the path is a synced folder. With
+ *                              MESHSYNC_REASON_SYNC_INCOMPLETE, the version is delivered and
+ *                              pinned, but another one is undelivered or could not be checked.
  * @retval MESHSYNC_E_REFUSED   This device may not push, or a file was erased or holds a secret
- *                              key, or a home directory or Git work tree has no .meshignore.
+ *                              key, or a home directory or Git work tree has no .meshignore, or the
+ *                              node has a cold tier and the path has no storage.
  * @retval MESHSYNC_E_UNREACHABLE  The storage does not answer. The pin is unchanged.
  * @retval MESHSYNC_E_TIMEOUT   This is a clone, and no other machine holds the version yet. The
  *                              version is recorded here, but the pin is unchanged.

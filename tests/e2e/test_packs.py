@@ -156,7 +156,7 @@ def verifying(checks, bucket):
                     and "spared" not in answer.err and "v2" not in answer.err, line, answer)
     ada.must("tag", "d", "v2", "--check")
     answer = ada.run("push", "d")
-    checks.that(answer.code == 6 and "files/lost" in answer.err and is_sick(ada), "a push", answer)
+    checks.that(answer.code == 0 and "files/lost" in answer.err and is_sick(ada), "a push", answer)
     ada.must("prune", "d", "--keep", "1", "--grace", "0s", "--yes")
     bucket.objects[pack] = good
     ada.must("content", "verify", "d")
@@ -309,10 +309,9 @@ def other_versions(checks, bucket):
     del bucket.objects[max(bucket.names("packs/"), key=lambda name: len(bucket.objects[name]))]
     for _ in range(2):
         ada.write("d/new", noise(9000))
-        answer = ada.run("push", "d", "--json")
-        checks.that(answer.code == 6 and "cannot be pulled" in answer.err and is_sick(ada)
-                    and answer.error()["versions"][0]["id"] in ada.text("d.mesh"), "a lost pack",
-                    answer)
+        answer = ada.run("push", "d")
+        checks.that(answer.code == 0 and "cannot be pulled" in answer.err and is_sick(ada),
+                    "a lost pack", answer)
     job.write("d.mesh", ada.text("d.mesh"))
     job.env["MESHNODE_KEY"] = key
     checks.that(pull_again(job).code == 0 and job.tree("d") == ada.tree("d"), "is no obstacle")
@@ -332,7 +331,7 @@ def other_copies(checks, bucket):
     del bucket.objects[pack]
     bucket.is_read_only = True
     answer = ada.run("push", "d")
-    checks.that(answer.code == 6 and "push again" in answer.err, "a failed repair", answer)
+    checks.that(answer.code == 1 and "push again" in answer.err, "a failed repair", answer)
     bucket.is_read_only = False
     ada.must("push", "d")
     answer = ada.run("content", "verify", "d")
@@ -353,7 +352,7 @@ def undelivered(checks, bucket):
     ada.must("push", "d")
     ada.must("prune", "d", "--keep", "1", "--yes")
     answer = bob.run("push", "d", "--detach", "--timeout", "2s")
-    checks.that(answer.code == 6 and f"{lost} --delete" in answer.err
+    checks.that(answer.code == 1 and f"{lost} --delete" in answer.err
                 and lost not in bob.text("d.mesh"), "the new version is pinned", answer)
     bob.must("tag", "d", lost, "--delete")
     bob.must("push", "d", "--detach")

@@ -60,27 +60,27 @@ class Team:
     def compact(self):
         return Actor(self.bucket, self.cy, "storage", "compact", "d")
 
-    def end(self, what, *actors, done=(0,)):
+    def end(self, what, *actors):
         for actor in actors:
             actor.run()
-            self.checks.that(actor.code in (*done, -9), f"{what}: {actor.words}", actor.errors)
+            self.checks.that(actor.code in (0, -9), f"{what}: {actor.words}", actor.errors)
         for member, actor in (pusher for pusher, _ in self.due.values() if pusher):
-            if actor.code not in done:  # Its tag may exist, and a prune may have deleted the files.
+            if actor.code != 0:  # Its tag may exist, and a prune may have deleted the files.
                 answer = member.run(*actor.words)
-                assert answer.code in done, answer
+                assert answer.code == 0, answer
         versions = {tag: files for tag, (_, files) in self.due.items()}
         self.confirmed |= versions
         self.read(self.reader, versions, what)
 
-    def end_with_jobs(self, what, *actors, done=(0,)):
+    def end_with_jobs(self, what, *actors):
         """A job has no history of its own, so it also depends on what remains of the log."""
         for actor in actors:
             actor.run()
         for tag, (pusher, files) in self.due.items():
-            if pusher and pusher[1].code in done:
+            if pusher and pusher[1].code == 0:
                 self.job.write("d.mesh", pusher[0].text("d.mesh"))
                 self.read(self.job, {tag: files}, f"{what}, for a job")
-        self.end(what, *actors, done=done)
+        self.end(what, *actors)
 
     def read(self, member, versions, what):
         for tag, files in versions.items():
@@ -303,7 +303,7 @@ def offline_tags(team):
     checks.that(dan.run("push", "d", "--detach").code != 0, "a tag whose files are nowhere")
     dan.must("tag", "d", team.tag, "--delete")
     answer = dan.run("push", "d", "--detach")
-    checks.that(answer.code == 6 and team.old in answer.err, "its version is lost too", answer)
+    checks.that(answer.code == 0 and team.old in answer.err, "its version is lost too", answer)
     dan.must("tag", "d", team.old, "--delete")
 
     for is_given_up in False, True:
@@ -315,7 +315,7 @@ def offline_tags(team):
         team.ada.must(*PRUNE)
         for _ in range(2):
             answer = dan.run(*push)
-            checks.that(answer.code == 6 and f"tag PATH {lost} --delete" in answer.err
+            checks.that(answer.code == 1 and f"tag PATH {lost} --delete" in answer.err
                         and lost not in dan.text("d.mesh"), "an offline version is lost", answer)
         checks.that("storage is damaged" in dan.run("doctor").out, "doctor knows")
         if is_given_up:
@@ -388,7 +388,7 @@ def mixed(team, seed):
         if actor.run(chance.choice((1, 2, 3, 5, 8, 13))) and chance.random() < 0.08:
             actor.kill()
     # One push may find another that has yet to replace the files which the prune has deleted.
-    team.end_with_jobs(f"seed {seed}", *actors, done=(0, 6) if len(team.due) > 2 else (0,))
+    team.end_with_jobs(f"seed {seed}", *actors)
 
 
 def test(checks):

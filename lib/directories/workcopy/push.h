@@ -14,7 +14,7 @@ struct msy_wc_push {
     struct msy_wc_version parent;  /* Scratch space for reading its parents. */
     struct msy_wc_edits edits;
     struct msy_wc_listing files; /* Those of the new version, with whole roots and inline data. */
-    meshsync_error others;       /* Why another version is not known to be complete, or OK. */
+    meshsync_error others;       /* Why another version is undelivered or unchecked, or OK. */
     bool is_first;               /* The path has a space, but had no pin. */
     bool resumes;                /* An earlier push has not finished. */
     bool has_backlog;            /* Some earlier version may be undelivered. */

@@ -452,23 +452,8 @@ static meshsync_status remote_await_files(struct msy_wc_call *call,
     return status;
 }
 
-/* Lists the terminated ids of all versions that are not pruned. */
-static meshsync_status remote_list_versions(struct msy_wc_call *call, struct msy_buf *ids)
-{
-    struct msy_wc_tag tag = {.name = ""};
-    meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK &&
-           (status = msy_wc_tag_get(call, tag.name, MSY_WC_NEXT, &tag)) == MESHSYNC_OK) {
-        status = msy_wc_is_id(msy_key_name(tag.name))
-                     ? msy_buf_append(ids, tag.name, MSY_WC_ID_BYTES)
-                     : MESHSYNC_OK;
-    }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
-}
-
-/* A member that keeps all files should have every version, and delivery->others names one that it
- * stays without. Any other member only has to take the versions that this clone has yet to
- * deliver. */
+/* Awaits the versions that this clone has yet to deliver, and names in delivery->others one that a
+ * keeper stays without. Other incomplete versions are not this push's to deliver. */
 static meshsync_status remote_await_earlier(struct msy_wc_call *call,
                                             const struct msy_wc_delivery *delivery)
 {
@@ -478,14 +463,10 @@ static meshsync_status remote_await_earlier(struct msy_wc_call *call,
         return msy_wc_no_memory(call);
     }
     msy_buf_init(&ids, call->alloc, REMOTE_BACKLOG_BYTES_MAX);
-    const bool has_keeper = remote_has_keeper(call);
-    const int failure = has_keeper || msy_wc_is_keeper(call)
-                            ? 0
-                            : msy_wc_read_file(call->record.dir_fd, MSY_WC_UNDELIVERED_NAME, &ids);
+    const int failure = msy_wc_read_file(call->record.dir_fd, MSY_WC_UNDELIVERED_NAME, &ids);
     meshsync_status status =
-        failure != 0 ? msy_fs_fail(call->shown, failure, "reading its record", call->error)
-        : has_keeper ? remote_list_versions(call, &ids)
-                     : MESHSYNC_OK;
+        failure == 0 ? MESHSYNC_OK
+                     : msy_fs_fail(call->shown, failure, "reading its record", call->error);
     for (size_t at = 0; at + MSY_WC_ID_BYTES <= ids.len && status == MESHSYNC_OK;
          at += MSY_WC_ID_BYTES) {
         ids.data[at + MSY_WC_ID_BYTES - 1] = 0;
@@ -495,7 +476,7 @@ static meshsync_status remote_await_earlier(struct msy_wc_call *call,
         }
         status = msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
     }
-    if (status == MESHSYNC_E_TIMEOUT && has_keeper && remote_has_keeper(call)) {
+    if (status == MESHSYNC_E_TIMEOUT && remote_has_keeper(call)) {
         (void)msy_fail(delivery->others, MESHSYNC_E_STATE,
                        "version %.21s cannot be pulled from the other machine, which did not get "
                        "all its files; push from a copy that has them, or give it up with "
@@ -525,7 +506,13 @@ static meshsync_status remote_await_member(struct msy_wc_call *call,
     if (status == MESHSYNC_OK && delivery->has_backlog &&
         meshsync_content_wait(call->space, at, 1, &all, call->error) != MESHSYNC_OK) {
         status = remote_has_peer(call) ? msy_wc_tick(call) : call->error->status;
-        return status == MESHSYNC_OK ? remote_await_earlier(call, delivery) : status;
+        if (status == MESHSYNC_OK && !msy_wc_is_keeper(call)) {
+            status = remote_await_earlier(call, delivery);
+        }
+        if (delivery->others->status == MESHSYNC_OK) {
+            msy_wc_note(call, "some files of earlier versions may be on no other machine");
+        }
+        return status;
     }
     return status == MESHSYNC_OK ? remote_await_handover(call) : status;
 }

@@ -27,7 +27,7 @@ struct msy_wc_delivery {
     /* Stores the files that the node has left to a member, which turns out to lack some. */
     meshsync_status (*restock)(void *user);
     void *user;
-    meshsync_error *others; /* Gets the reason if another version is or may be incomplete there. */
+    meshsync_error *others; /* Gets the reason if another version is undelivered or unchecked. */
 };
 /* Hands a version to another place, and reports where it is held. Other versions do not fail it. */
 meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_delivery *delivery);

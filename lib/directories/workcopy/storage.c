@@ -430,7 +430,8 @@ meshsync_status msy_wc_storage_supply(struct msy_wc_call *call, const struct msy
     return status == MESHSYNC_OK && lacks ? storage_check_supplied(call, files) : status;
 }
 
-/* The version is whole now, but damage may also concern versions that were delivered earlier. */
+/* The version is whole now, but damage may also concern versions that were delivered earlier. One
+ * that is beyond repair fails the checks, but no push: a lost object must not stop a whole team. */
 static meshsync_status storage_repair_others(struct msy_wc_call *call, meshsync_error *others)
 {
     const meshsync_status status = /* Only a prepared session has listed the packs. */
@@ -439,11 +440,10 @@ static meshsync_status storage_repair_others(struct msy_wc_call *call, meshsync_
         return status;
     }
     (void)unlinkat(call->record.dir_fd, STORAGE_STAMP_NAME, 0); /* The next push checks again. */
-    if (others->status == MESHSYNC_OK) {
-        (void)msy_fail(others, status, "%s%s",
-                       status == MESHSYNC_E_STORE_CORRUPT
-                           ? ""
-                           : "other versions may be incomplete, so push again: ",
+    if (status == MESHSYNC_E_STORE_CORRUPT) {
+        msy_wc_note(call, "other versions cannot be pulled: %s", call->error->message);
+    } else if (others->status == MESHSYNC_OK) {
+        (void)msy_fail(others, status, "other versions may be incomplete, so push again: %s",
                        call->error->message);
     }
     msy_error_clear(call->error);

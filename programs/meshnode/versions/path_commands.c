@@ -238,7 +238,7 @@ static int path_end(struct path_call *call, enum path_report_kind kind, meshsync
     if (atomic_load(&path_signal) != 0) { /* A shell ends its loop only if the signal ends us. */
         (void)raise(atomic_load(&path_signal));
     }
-    return is_incomplete ? CLI_EXIT_INCOMPLETE : code;
+    return code;
 }
 
 typedef meshsync_status (*path_function)(const char *path, const meshsync_workcopy_options *options,
