@@ -5,7 +5,7 @@
  *
  * A branch is an ordinary collection, and the tag "NAME.base" records its first state. Work that
  * exceeds one transaction takes several commits; repeat an interrupted call to complete it. These
- * functions are in libmeshsync-ml. See docs/guides/branches.md.
+ * functions are in libmeshsync-ml. See docs/guides/history.md.
  *
  * Threads: the functions in this header may be called from any thread except the network thread.
  */

@@ -222,7 +222,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_apply_with(
 
 /**
  * Create a space from a bundle, without a ticket, and apply the bundle. This lets a third party
- * verify and read an exported history (see docs/guides/audit.md).
+ * verify and read an exported history (see docs/guides/access.md).
  *
  * The space is reported as left: this node is not a member and does not sync it. Unlike other left
  * spaces, it accepts further bundles. Anyone can make a bundle, so compare the space's id and

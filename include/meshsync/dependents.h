@@ -3,7 +3,7 @@
  * @file dependents.h
  * @brief Finding the copies that an erasure does not reach, and the state that outlives a drop.
  *
- * These functions are in libmeshsync-ml. See docs/guides/dependent-state.md.
+ * These functions are in libmeshsync-ml. See docs/guides/erasure.md.
  *
  * Threads: the functions in this header may be called from any thread except the network thread.
  */

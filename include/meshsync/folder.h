@@ -5,7 +5,7 @@
  *
  * A folder connects a directory to a register collection whose keys are file paths. The node
  * remembers its folders, and syncs them in the background while it is started. A node that is not
- * started touches a directory only during a call from this header. See docs/guides/folders.md.
+ * started touches a directory only during a call from this header. See docs/guides/sharing.md.
  *
  * A space has at most one folder per collection on each node, so the collection identifies the
  * folder. Every function that takes a collection returns MESHSYNC_E_NOT_FOUND if it has no folder.

@@ -85,7 +85,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_start(meshsync_nod
  * return MESHSYNC_E_READ_ONLY in a client: listening, LAN discovery, port mapping, and
  * starting on an event loop. If the owner dies, a client's commit that was in progress returns
  * MESHSYNC_E_IO, and may or may not have been made. Later calls use the next owner, or return
- * MESHSYNC_E_UNREACHABLE. Reads continue. See docs/guides/processes.md.
+ * MESHSYNC_E_UNREACHABLE. Reads continue. See docs/guides/embedding.md.
  *
  * @param containers  0 to serve this network namespace only. 1 to serve any container that mounts
  *     the folder. The folder then holds the socket commit.sock, which some copy tools refuse.

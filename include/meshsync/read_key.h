@@ -5,7 +5,7 @@
  *
  * A job that uses a key adds nothing to the space, and never counts as a copy or as an
  * acknowledgement. meshsync_access_next() lists the keys with the reason MESHSYNC_ACCESS_READ_KEY.
- * See docs/guides/read-keys.md.
+ * See docs/guides/access.md.
  *
  * Threads: the functions in this header may be called from any thread.
  */

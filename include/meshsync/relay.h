@@ -5,7 +5,7 @@
  *
  * A node that has a mailbox is a relay. It serves its mailboxes on its listening addresses while it
  * is started. Each mailbox serves one space, of which the relay need not be a member. See
- * docs/guides/relays.md.
+ * docs/guides/networks.md.
  *
  * A mailbox has a name that only the relay knows: letters, digits, '.', '_' and '-'. Functions that
  * take the name of an existing mailbox return MESHSYNC_E_NOT_FOUND if there is none. Clients and

@@ -169,7 +169,7 @@ typedef struct meshsync_workcopy_report {
  * version is made. The report lists the version, or all heads if they are the cause of a failure.
  *
  * The first push of a path writes a recovery key to a private file, which the last note of the
- * report names. See docs/guides/recovery-key.md.
+ * report names. See docs/guides/access.md.
  *
  * @retval MESHSYNC_OK          The version is durable. See `copies` in the report.
  * @retval MESHSYNC_E_CONFLICT  The path is not based on the latest version. Pull and merge first.

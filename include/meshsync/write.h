@@ -86,7 +86,7 @@ typedef struct meshsync_lineage {
 /**
  * Begin a transaction. It takes no lock. If it reads through meshsync_txn_snapshot() and also
  * writes, its commit fails with MESHSYNC_E_CONFLICT if a change from this node or a peer has
- * touched anything that it read. meshsync_transact() retries then. See docs/guides/transactions.md.
+ * touched anything that it read. meshsync_transact() retries then. See docs/guides/tables.md.
  *
  * @param[out] txn  Receives the transaction. End it with meshsync_txn_commit(),
  *                  meshsync_txn_commit_async(), meshsync_txn_commit_queued() or
@@ -253,7 +253,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_touch(meshsync_txn 
  * Set the time to live (TTL) of the values that this transaction puts from now on. The TTL runs
  * from each put, by this node's clock. Once a value has expired, reads of the current state no
  * longer return it on any node, and a running node deletes it for all replicas. See
- * docs/guides/ttl.md.
+ * docs/guides/compaction.md.
  *
  * Counters and set elements cannot expire. If the TTL would apply only to counters or set elements,
  * and to no value, the commit fails with MESHSYNC_E_TYPE.
