@@ -5,10 +5,11 @@ relay flag, withdrawn tickets, an erasure's copies and marks, a folder's holds, 
 reservation, a share's files, a sink's pending reset, a large dead letter, and the receipts for
 delivered files. Release 0.5 wrote the parts that are named after it. With --keep, this build writes
 them into tests/vectors instead. The receipts have their own archive, and --keep-receipts.
+So do a bundle's receipt and the record of writes that precede a TTL, with --keep-courier.
 
 Some records hold absolute paths, so the test mounts a directory of its own at a fixed path. Its
 clock starts a year after the archive's date.
-usage: kept_defaults.py [--keep | --keep-receipts]"""
+usage: kept_defaults.py [--keep | --keep-receipts | --keep-courier]"""
 
 import json
 import os
@@ -33,6 +34,7 @@ from test_restore import accepted
 
 KEPT = Path(releases.ROOT, "tests/vectors/defaults-0.6.tar.xz")
 RECEIPTS = Path(releases.ROOT, "tests/vectors/file-receipts-1.txz")
+COURIER = Path(releases.ROOT, "tests/vectors/courier-1.txz")
 TOP = Path("/var/local")
 MESSAGE = "".join(f"{block:04}" * 1000 for block in range(75))  # 0.5 kept 64 KiB of a message.
 
@@ -319,6 +321,32 @@ def check_receipts(checks: Checks, place: Place) -> None:
                     f"only a receipt lets a node leave offline: {name}", told)
 
 
+def write_courier(place: Place) -> None:
+    """Two devices sync only by bundles. One has a reply, and the other has yet to get the TTL."""
+    hub, answered, early = (node_in(place, name) for name in ("depot", "answered", "early"))
+    hub.must("space", "create", "s")
+    hub.must("collection", "s", "c", "--type", "register", "--ttl", "1s")
+    for device in answered, early:
+        device.must("space", "join", invite(hub))
+        device.must("collection", "s", "c", "--type", "register")
+    answered.must("put", "s", "c", "stays", "1", "--ttl", "off")
+    early.must("put", "s", "c", "early", "2")
+    for device in answered, early:
+        carry(device, hub)
+    carry(hub, answered)
+    hub.must("bundle", "create", "s", TOP / "reply.bundle")
+    shutil.rmtree(hub.folder)
+
+
+def check_courier(checks: Checks, place: Place) -> None:
+    answered, early = node_in(place, "answered"), node_in(place, "early")
+    checks.equal(answered.run("space", "leave", "s").code, 0, "a reply lets a node leave")
+    early.must("bundle", "apply", TOP / "reply.bundle")
+    early.start()
+    checks.that(wait(lambda: early.values("c") == {"stays": "1"}), "the early value expires")
+    early.stop()
+
+
 def keep(kept: Path, *writers: Callable[[Place], None]) -> None:
     with Place("defaults") as place:
         for write in writers:
@@ -330,7 +358,7 @@ def keep(kept: Path, *writers: Callable[[Place], None]) -> None:
 
 
 def test(checks: Checks) -> None:
-    for kept in KEPT, RECEIPTS:
+    for kept in KEPT, RECEIPTS, COURIER:
         subprocess.run(["tar", "-xpof", kept, "-C", TOP], check=True)
     with Place("defaults") as place, mock.patch.dict(os.environ, clock_of(KEPT, 1)):
         for check in (check_tokens, check_tickets, check_erasures, check_folder, check_reservation,
@@ -338,6 +366,8 @@ def test(checks: Checks) -> None:
             check(checks, place)
     with Place("receipts") as place, mock.patch.dict(os.environ, clock_of(RECEIPTS, 1)):
         check_receipts(checks, place)
+    with Place("courier") as place, mock.patch.dict(os.environ, clock_of(COURIER, 0)):
+        check_courier(checks, place)
 
 
 def enter_own_mount() -> None:
@@ -358,5 +388,7 @@ if __name__ == "__main__":
              write_connectors, write_share)
     elif sys.argv[1:] == ["--keep-receipts"]:
         keep(RECEIPTS, write_receipts)
+    elif sys.argv[1:] == ["--keep-courier"]:
+        keep(COURIER, write_courier)
     else:
         main(test)

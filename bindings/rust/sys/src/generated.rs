@@ -667,7 +667,7 @@ pub type meshsync_commit_fn = Option<unsafe extern "C" fn(*mut c_void, meshsync_
 pub type meshsync_content_progress_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_content_progress) -> i32>;
 /// Receives one object of a listing. A result other than MESHSYNC_OK must end the listing.
 pub type meshsync_cold_listed_fn = Option<unsafe extern "C" fn(*mut c_void, *const c_char, u64) -> meshsync_status>;
-/// Store an object atomically. Return MESHSYNC_OK only once it is durable.
+/// Store or replace an object atomically. Return MESHSYNC_OK only once it is durable.
 pub type meshsync_cold_put_fn = Option<unsafe extern "C" fn(*mut c_void, *const c_char, meshsync_bytes, *mut meshsync_error) -> meshsync_status>;
 /// Read `*len` bytes of an object into `buffer`. Lower `*len` only if the object ends earlier. Return MESHSYNC_E_NOT_FOUND only if the object certainly does not exist.
 pub type meshsync_cold_get_fn = Option<unsafe extern "C" fn(*mut c_void, *const c_char, u64, *mut c_void, *mut usize, *mut meshsync_error) -> meshsync_status>;
@@ -2955,7 +2955,7 @@ pub struct meshsync_version_position {
     pub named: u64,
     /// See meshsync_history_locate(). Since 0.4.
     pub kept: u64,
-    /// For a tag, the number of changes outside it that releases before 0.4 wrote, including discarded ones. Only meshsync_version_locate() without bounds sets it. Since 0.4.
+    /// For a tag, the number of changes outside it that releases before 0.4 wrote, including discarded ones. meshsync_version_locate() sets it only without bounds. See also meshsync_history_locate(). Since 0.4.
     pub old_changes: u64,
 }
 default!(meshsync_version_position, size);
@@ -3562,7 +3562,7 @@ pub struct meshsync_lineage_step {
     pub version: meshsync_token,
     /// The writing device.
     pub device: [u8; 32],
-    /// 1 if the input's version is unknown to this node, or is a name that was created or moved after one of the commits.
+    /// 1 if the input's version is unknown to this node, is a name that was created or moved after one of the commits, or could be placed only by timestamps that may be wrong.
     pub unknown_version: i32,
     /// Always 0.
     pub reserved: i32,
@@ -4093,7 +4093,7 @@ unsafe extern "C" {
     pub fn meshsync_space_verify(space: *mut meshsync_space, report: *mut meshsync_verify_report, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_space_verify(), but with a progress callback.
     pub fn meshsync_space_verify_watched(space: *mut meshsync_space, progress: meshsync_progress_fn, user: *mut c_void, report: *mut meshsync_verify_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Begin a transaction. It takes no lock. If it reads through meshsync_txn_snapshot() and also writes, its commit fails with MESHSYNC_E_CONFLICT if a change from this node or a peer has touched anything that it read. meshsync_transact() retries then. See docs/guides/transactions.md.
+    /// Begin a transaction. It takes no lock. If it reads through meshsync_txn_snapshot() and also writes, its commit fails with MESHSYNC_E_CONFLICT if a change from this node or a peer has touched anything that it read. meshsync_transact() retries then. See docs/guides/tables.md.
     pub fn meshsync_txn_begin(space: *mut meshsync_space, txn: *mut *mut meshsync_txn, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_txn_begin(), for a caller that retries with meshsync_txn_retry_for().
     pub fn meshsync_txn_begin_checked(space: *mut meshsync_space, attempt: u64, txn: *mut *mut meshsync_txn, error: *mut meshsync_error) -> meshsync_status;
@@ -4115,7 +4115,7 @@ unsafe extern "C" {
     pub fn meshsync_txn_set_remove(txn: *mut meshsync_txn, collection: *const c_char, key: meshsync_bytes, element: meshsync_bytes, error: *mut meshsync_error) -> meshsync_status;
     /// Create an empty map or set at a path.
     pub fn meshsync_txn_touch(txn: *mut meshsync_txn, collection: *const c_char, path: *const meshsync_path, error: *mut meshsync_error) -> meshsync_status;
-    /// Set the time to live (TTL) of the values that this transaction puts from now on. The TTL runs from each put, by this node's clock. Once a value has expired, reads of the current state no longer return it on any node, and a running node deletes it for all replicas. See docs/guides/ttl.md.
+    /// Set the time to live (TTL) of the values that this transaction puts from now on. The TTL runs from each put, by this node's clock. Once a value has expired, reads of the current state no longer return it on any node, and a running node deletes it for all replicas. See docs/guides/compaction.md.
     pub fn meshsync_txn_set_ttl(txn: *mut meshsync_txn, ttl_ms: u64, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_txn_set_ttl(), but with an absolute expiry time. A call of either function replaces the setting of the other.
     pub fn meshsync_txn_set_due(txn: *mut meshsync_txn, due_ms: u64, error: *mut meshsync_error) -> meshsync_status;
@@ -4235,7 +4235,7 @@ unsafe extern "C" {
     pub fn meshsync_access_invited(space: *mut meshsync_space, device: *const u8, access: *mut meshsync_access, error: *mut meshsync_error) -> meshsync_status;
     /// Grant a new device the rights of an old device and revoke the old device, in one atomic change.
     pub fn meshsync_access_replace(space: *mut meshsync_space, old_device: *const u8, new_device: *const u8, error: *mut meshsync_error) -> meshsync_status;
-    /// Use the recovery key to make this device an administrator of level 1, and optionally to revoke another device.
+    /// Use the recovery key to make this device an administrator of level 1, and optionally to revoke another device. No revocation affects a copy of the key, whose holder can return and read all that a storage gets later. To retire the key, move the data to a new space.
     pub fn meshsync_access_recover(space: *mut meshsync_space, key: *const c_char, instead: *const u8, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_access_replace(), and grant the new device the label that the space requires. A label never passes from one device to another by itself.
     pub fn meshsync_access_replace_with(space: *mut meshsync_space, old_device: *const u8, new_device: *const u8, label: *const c_char, error: *mut meshsync_error) -> meshsync_status;
@@ -4335,7 +4335,7 @@ unsafe extern "C" {
     pub fn meshsync_bundle_create_with(space: *mut meshsync_space, file: *const c_char, base: *const c_char, options: *const meshsync_content_options, info: *mut meshsync_bundle_info, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_bundle_apply(), with options. Both functions verify and store the contents of a bundle after its changes. If that fails, the changes and the verified bytes are kept.
     pub fn meshsync_bundle_apply_with(node: *mut meshsync_node, file: *const c_char, options: *const meshsync_content_options, info: *mut meshsync_bundle_info, error: *mut meshsync_error) -> meshsync_status;
-    /// Create a space from a bundle, without a ticket, and apply the bundle. This lets a third party verify and read an exported history (see docs/guides/audit.md).
+    /// Create a space from a bundle, without a ticket, and apply the bundle. This lets a third party verify and read an exported history (see docs/guides/access.md).
     pub fn meshsync_bundle_adopt(node: *mut meshsync_node, file: *const c_char, name: *const c_char, options: *const meshsync_content_options, info: *mut meshsync_bundle_info, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_node_backup(), with options.
     pub fn meshsync_node_backup_with(node: *mut meshsync_node, file: *const c_char, options: *const meshsync_content_options, info: *mut meshsync_backup_info, error: *mut meshsync_error) -> meshsync_status;
@@ -4735,9 +4735,9 @@ unsafe extern "C" {
     pub fn meshsync_history_close(history: *mut meshsync_history);
     /// Find a version in this node's log, even if compaction has made its data unreadable. A token or a time includes every change up to its position. A tag omits the changes that its creator lacked, so it has a position for each device.
     pub fn meshsync_version_locate(space: *mut meshsync_space, version: *const c_char, bounds: *mut meshsync_version_bound, count: usize, position: *mut meshsync_version_position, error: *mut meshsync_error) -> meshsync_status;
-    /// Open a history of the tagged changes that compaction has discarded, as far as their lineage was kept. It is like the history of a space, but is in no order, and `lsn` and `local` are 0.
+    /// Open the history of a space together with the tagged changes that compaction has discarded, as far as their lineage was kept. Changes come newest first, in an order that follows causality. `lsn` is a change's position in that order, or 0 if only a timestamp that may be wrong places it. meshsync_history_locate() then gives the guessed position of its version. `local` is 0 for a discarded change.
     pub fn meshsync_history_open_kept(space: *mut meshsync_space, history: *mut *mut meshsync_history, error: *mut meshsync_error) -> meshsync_status;
-    /// Find a version like meshsync_version_locate(), but give all positions as HLC timestamps, which discarded changes have too. If is 0, position-\>kept is 1 for a tag whose whole lineage is kept.
+    /// Find a version like meshsync_version_locate(), but give the positions of If is 0, position-\>kept is 1 for a tag whose whole lineage is kept. position-\>old_changes is not 0 if the version ends in a change whose position is a guess.
     pub fn meshsync_history_locate(history: *mut meshsync_history, version: *const c_char, bounds: *mut meshsync_version_bound, count: usize, position: *mut meshsync_version_position, error: *mut meshsync_error) -> meshsync_status;
     /// Record exactly what is in a directory or file, and write its pin. If nothing has changed, no version is made. The report lists the version, or all heads if they are the cause of a failure.
     pub fn meshsync_workcopy_push(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
@@ -4853,7 +4853,7 @@ unsafe extern "C" {
     pub fn meshsync_lineage_open(space: *mut meshsync_space, collection: *const c_char, direction: i32, version: *const c_char, walk: *mut *mut meshsync_lineage_walk, error: *mut meshsync_error) -> meshsync_status;
     /// Get the next step, depth first. The steps below one parent come newest first upstream, and oldest first downstream.
     pub fn meshsync_lineage_next(walk: *mut meshsync_lineage_walk, step: *mut meshsync_lineage_step, error: *mut meshsync_error) -> meshsync_status;
-    /// Find out whether compaction has cut the history that the query read. An upstream query at a tag is complete if the lineage of the tag was kept.
+    /// Find out whether compaction has cut the history that the query read. An upstream query at a tag is complete if the lineage of the tag was kept, along with its order.
     pub fn meshsync_lineage_compacted(walk: *const meshsync_lineage_walk, before_ms: *mut u64, error: *mut meshsync_error) -> meshsync_status;
     /// Free a walk. NULL is a no-op. One at a time per walk.
     pub fn meshsync_lineage_close(walk: *mut meshsync_lineage_walk);
