@@ -338,7 +338,7 @@ typedef struct meshsync_version_position {
     uint64_t kept;  /**< See meshsync_history_locate(). Since 0.4. */
     uint64_t old_changes; /**< For a tag, the number of changes outside it that releases before 0.4
                                wrote, including discarded ones. meshsync_version_locate() sets it
-                               only without bounds. See also meshsync_history_locate(). Since 0.4. */
+                               only without bounds. See meshsync_history_locate(). Since 0.4. */
 } meshsync_version_position;
 
 /** The part of one device's changes that a version includes. */

@@ -362,8 +362,12 @@ static meshsync_status audit_run(struct msy_packs *packs, const char *tag, enum 
 
 meshsync_status msy_packs_repair(struct msy_packs *packs)
 {
-    bool has_doubt = packs->has_vanished || packs->unreadable.status != MESHSYNC_OK ||
+    const struct msy_content_root *vanished = (const void *)packs->vanished.data;
+    bool has_doubt = packs->has_unknown_loss || packs->unreadable.status != MESHSYNC_OK ||
                      msy_packs_health_get(packs) != MSY_PACKS_WHOLE;
+    for (size_t i = 0; i < packs->vanished.len / sizeof *vanished && !has_doubt; i++) {
+        has_doubt = msy_packs_lack(packs, &vanished[i]);
+    }
     for (uint32_t i = 1; i < packs->packs.end && !has_doubt; i++) {
         has_doubt = packs->packs.items[i].is_listed && !msy_pack_is_sound(&packs->packs.items[i]);
     }

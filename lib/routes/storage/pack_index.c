@@ -183,6 +183,19 @@ static void pack_learn_check(const struct msy_packs *packs, struct msy_pack *pac
     }
 }
 
+static void pack_note_vanished(struct msy_packs *packs, const struct msy_pack_record *record,
+                               struct msy_buf *entries)
+{
+    struct msy_cstore_catalog catalog;
+    meshsync_status status =
+        msy_cold_catalog_decode(record->catalog, record->data_bytes, entries, &catalog);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < catalog.count; i++) {
+        const struct msy_content_root *root = &catalog.entries[i].extent.root;
+        status = msy_buf_append(&packs->vanished, root, sizeof *root);
+    }
+    packs->has_unknown_loss |= status != MESHSYNC_OK;
+}
+
 static meshsync_status pack_end_object(const struct msy_pack_job *job, struct msy_pack *object)
 {
     struct pack_refresh *refresh = job->user;
@@ -213,9 +226,11 @@ static meshsync_status pack_end_index(struct msy_pack_job *job)
          index->count++) {
         const uint32_t number = msy_packs_find(&packs->packs, record.id);
         struct msy_pack *pack = number != 0 ? &packs->packs.items[number] : NULL;
-        packs->has_vanished |= pack == NULL || !pack->is_listed || pack->bytes != record.bytes;
-        if (pack == NULL || !pack->is_listed || pack->bytes != record.bytes ||
-            msy_packs_key(packs, pack) == NULL) {
+        if (pack == NULL || !pack->is_listed || pack->bytes != record.bytes) {
+            pack_note_vanished(packs, &record, &job->entries);
+            continue;
+        }
+        if (msy_packs_key(packs, pack) == NULL) {
             continue;
         }
         if (pack->is_known) {

@@ -71,6 +71,7 @@ meshsync_status msy_packs_new(struct msy_storage *storage, struct msy_packs **pa
     made->requests.user = made->uploads.user = made;
     entropy->fill(entropy->user, &made->multiplier, sizeof made->multiplier);
     msy_buf_init(&made->candidates, made->alloc, MSY_PACK_LIST_BYTES_MAX);
+    msy_buf_init(&made->vanished, made->alloc, MSY_PACK_LIST_BYTES_MAX);
     for (size_t i = 0; i < MSY_PACKS_CATALOGS; i++) {
         (void)pthread_mutex_init(&made->catalogs[i].lock, NULL);
         msy_buf_init(&made->catalogs[i].bytes, made->alloc, MESHSYNC_COLD_OBJECT_BYTES_MAX);
@@ -97,6 +98,7 @@ void msy_packs_free(struct msy_packs *packs)
         msy_buf_fini(&packs->catalogs[i].bytes);
     }
     msy_buf_fini(&packs->candidates);
+    msy_buf_fini(&packs->vanished);
     msy_free(packs->alloc, packs->packs.items, packs->packs.cap * sizeof(struct msy_pack));
     msy_free(packs->alloc, packs->indexes.items, packs->indexes.cap * sizeof(struct msy_pack));
     msy_free(packs->alloc, packs->extents, packs->extents_cap * sizeof *packs->extents);

@@ -84,9 +84,12 @@ struct msy_packs {
     uint32_t *buckets, buckets_count;
     uint64_t multiplier;       /* Random, so that crafted ids do not share a bucket. */
     bool has_news;             /* The last refresh has found a new pack or a marker. */
-    bool has_vanished;         /* An index has described a pack that no listing has. */
     meshsync_error unreadable; /* Why the last refresh could not read a pack. */
     struct msy_buf candidates;
+    /* The struct msy_content_root that indexes have described in packs which no listing has. A
+     * merge leaves those too, so they show a loss only if no other pack has them. */
+    struct msy_buf vanished;
+    bool has_unknown_loss; /* That list is incomplete. */
 
     /* Points to a directory for pack_cache.h, or to -1 while there is none. May be NULL. */
     const int *cache_fd;
