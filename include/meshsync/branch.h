@@ -37,7 +37,9 @@ typedef struct meshsync_branch_options {
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The source or the version does not exist.
- * @retval MESHSYNC_E_EXISTS     The branch exists, or a collection of its name has other data.
+ * @retval MESHSYNC_E_EXISTS     The branch exists, or a collection of its name has other data. Or
+ *                               something else wrote to the branch before the copy was complete.
+ *                               It then keeps those writes, unfinished, until it is deleted.
  * @retval MESHSYNC_E_TYPE       The source has counters.
  * @retval MESHSYNC_E_STATE      Concurrent values need a merge function that is not registered.
  * @retval MESHSYNC_E_REFUSED    This device may not write and tag.
