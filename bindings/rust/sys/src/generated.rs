@@ -2955,7 +2955,7 @@ pub struct meshsync_version_position {
     pub named: u64,
     /// See meshsync_history_locate(). Since 0.4.
     pub kept: u64,
-    /// For a tag, the number of changes outside it that releases before 0.4 wrote, including discarded ones. meshsync_version_locate() sets it only without bounds. See also meshsync_history_locate(). Since 0.4.
+    /// For a tag, the number of changes outside it that releases before 0.4 wrote, including discarded ones. meshsync_version_locate() sets it only without bounds. See meshsync_history_locate(). Since 0.4.
     pub old_changes: u64,
 }
 default!(meshsync_version_position, size);
