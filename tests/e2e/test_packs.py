@@ -331,7 +331,7 @@ def other_copies(checks, bucket):
     del bucket.objects[pack]
     bucket.is_read_only = True
     answer = ada.run("push", "d")
-    checks.that(answer.code == 1 and "push again" in answer.err, "a failed repair", answer)
+    checks.that(answer.code == 5 and "push again" in answer.err, "a failed repair", answer)
     bucket.is_read_only = False
     ada.must("push", "d")
     answer = ada.run("content", "verify", "d")
@@ -352,7 +352,7 @@ def undelivered(checks, bucket):
     ada.must("push", "d")
     ada.must("prune", "d", "--keep", "1", "--yes")
     answer = bob.run("push", "d", "--detach", "--timeout", "2s")
-    checks.that(answer.code == 1 and f"{lost} --delete" in answer.err
+    checks.that(answer.code == 5 and f"{lost} --delete" in answer.err
                 and lost not in bob.text("d.mesh"), "the new version is pinned", answer)
     bob.must("tag", "d", lost, "--delete")
     bob.must("push", "d", "--detach")

@@ -146,7 +146,7 @@ def lost_backlog(ben):
     ben.make({"later": noise(4)})
     push = "push", "d", "--detach", "--timeout", "2s"
     answer = ben.run(*push)
-    ben.checks.that(answer.code == 1 and f"{lost} --delete" in answer.err, "it is named", answer)
+    ben.checks.that(answer.code == 5 and f"{lost} --delete" in answer.err, "it is named", answer)
     ben.add({"base": noise(1)})
     ben.must(*push[:3], "--timeout", "5s")
     ada.pulls({"base": noise(1), "new": noise(2)}, "--at", lost)

@@ -315,7 +315,7 @@ def offline_tags(team):
         team.ada.must(*PRUNE)
         for _ in range(2):
             answer = dan.run(*push)
-            checks.that(answer.code == 1 and f"tag PATH {lost} --delete" in answer.err
+            checks.that(answer.code == 5 and f"tag PATH {lost} --delete" in answer.err
                         and lost not in dan.text("d.mesh"), "an offline version is lost", answer)
         checks.that("storage is damaged" in dan.run("doctor").out, "doctor knows")
         if is_given_up:
