@@ -34,11 +34,9 @@ static meshsync_bytes untimed_key(uint8_t key[UNTIMED_KEY_BYTES], uint32_t space
     return msy_bytes(key, 5 + len);
 }
 
-/* A damaged row or policy counts as absent, because it must not fail a commit or a tick. */
 static meshsync_status untimed_absent_is_ok(meshsync_status status)
 {
-    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
-                                                                                : status;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 /* Yields zeros if there is no run. */
@@ -124,6 +122,17 @@ static uint64_t untimed_due_ms(uint64_t hlc, uint64_t ttl_ms)
     return msy_hlc_ms(hlc) + (ttl_ms < MSY_EXPIRY_MS_MAX ? ttl_ms : MSY_EXPIRY_MS_MAX);
 }
 
+/* A damaged record must not fail each tick, which would block its repair. */
+static meshsync_status untimed_skip_damage(struct msy_replica *replica, meshsync_status status)
+{
+    if (status != MESHSYNC_E_STORE_CORRUPT) {
+        return status;
+    }
+    msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                  "a record is damaged, so values that preceded a TTL expire only after a restart");
+    return MESHSYNC_E_NOT_FOUND;
+}
+
 /* Yields 0 for a stub. */
 static meshsync_status untimed_read_hlc(struct msy_replica *replica, uint64_t lsn, uint64_t *hlc)
 {
@@ -167,6 +176,7 @@ static meshsync_status untimed_queue(struct msy_replica *replica,
         status = status == MESHSYNC_OK            ? untimed_read_hlc(replica, lsn, &hlc)
                  : status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
                                                   : status;
+        status = untimed_skip_damage(replica, status);
         if (status == MESHSYNC_OK && hlc >= run->first_hlc && hlc <= run->last_hlc) {
             /* With the delay for a peer's change, a newer policy has time to arrive as well. */
             status = msy_store_spare(txn) < UNTIMED_SPARE_BYTES
@@ -174,7 +184,9 @@ static meshsync_status untimed_queue(struct msy_replica *replica,
                          : msy_ttl_schedule(replica, lsn, untimed_due_ms(hlc, ttl_ms), 0);
             run->queued = space->number;
         }
-        status = status == MESHSYNC_OK ? untimed_previous(txn, space->number, &tip) : status;
+        status = status == MESHSYNC_OK
+                     ? untimed_skip_damage(replica, untimed_previous(txn, space->number, &tip))
+                     : status;
     }
     return untimed_absent_is_ok(status);
 }
@@ -189,7 +201,7 @@ static meshsync_status untimed_apply(struct msy_replica *replica,
     const meshsync_bytes key = untimed_key(bytes, space->number, msy_key_name(policy->name));
     struct untimed_run run;
     uint64_t policy_hlc = 0;
-    meshsync_status status = untimed_get(replica->txn, key, &run);
+    meshsync_status status = untimed_skip_damage(replica, untimed_get(replica->txn, key, &run));
     if (status != MESHSYNC_OK || run.last_hlc == 0 || run.queued == space->number) {
         return status;
     }
@@ -197,7 +209,7 @@ static meshsync_status untimed_apply(struct msy_replica *replica,
         return MESHSYNC_E_BUSY;
     }
     if (run.queued == 0) {
-        status = untimed_read_hlc(replica, policy->lsn, &policy_hlc);
+        status = untimed_skip_damage(replica, untimed_read_hlc(replica, policy->lsn, &policy_hlc));
         if (policy_hlc == 0) {
             return untimed_absent_is_ok(status);
         }
@@ -217,7 +229,8 @@ static meshsync_status untimed_review(struct msy_replica *replica, struct msy_sp
     struct msy_policy policy;
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK &&
-           (status = msy_policy_next(replica->txn, space->number, msy_key_name(after), &policy)) ==
+           (status = untimed_skip_damage(replica, msy_policy_next(replica->txn, space->number,
+                                                                  msy_key_name(after), &policy))) ==
                MESHSYNC_OK) {
         memcpy(after, policy.name, sizeof after);
         status = policy.ttl_ms != 0 ? untimed_apply(replica, space, &policy) : status;
