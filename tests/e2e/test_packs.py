@@ -320,6 +320,31 @@ def other_versions(checks, bucket):
     checks.that("cannot be" not in ada.must("push", "d").err and not is_sick(ada), "given up")
 
 
+def lost_before_a_snapshot(checks, bucket):
+    """A member that installs a snapshot still knows which of its versions it has delivered."""
+    ada, bob, ticket = pushed(bucket, {"a": noise(9000)})
+    bob.must("clone", ticket, "d")
+    packs = set(bucket.names("packs/"))
+    bob.write("d/b", noise(9000))
+    bob.must("push", "d", "--tag", "v1")
+    (lost,) = set(bucket.names("packs/")) - packs
+    bob.write("d/b", noise(9000))
+    bob.must("push", "d")
+    bob.must("content", "clean", "d", "--replaced")
+    ada.must("pull", "d", "--at", "main")
+    for _ in range(4):
+        ada.write("d/a", noise(9000))
+        ada.must("push", "d")
+    ada.must("prune", "d", "--keep", "1", "--yes")
+    ada.must("space", "compact", "d")
+    ada.must("storage", "compact", "d")
+    del bucket.objects[lost]
+    bob.must("pull", "d", "--at", "main")
+    bob.write("d/c", noise(9000))
+    answer = bob.run("push", "d")
+    checks.that(answer.code == 0 and "cannot be pulled" in answer.err, "a new version", answer)
+
+
 def other_copies(checks, bucket):
     """A push fails to check the earlier versions, and then repairs them from any working copy."""
     ada, _, _ = pushed(bucket, files := {"a": noise(9000)})
@@ -510,8 +535,8 @@ def any_space(checks, bucket):
 def test(checks):
     for case in (costs, resuming, damage, reporting, verifying, small_objects, syncing,
                  restored_backup, keys_and_log, archived_news, other_versions, other_copies,
-                 undelivered, outdated_repair, damaged_node, removing, reinstating, revoking,
-                 revoking_unseen, any_space):
+                 lost_before_a_snapshot, undelivered, outdated_repair, damaged_node, removing,
+                 reinstating, revoking, revoking_unseen, any_space):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("packs") as place, Bucket(place) as bucket:
                 case(checks, bucket)

@@ -14,10 +14,12 @@ enum msy_packs_mark {
     MSY_PACKS_STAMP, /* These three belong to MSY_PACKS_SENT. See msy_packs_stamp(). */
     MSY_PACKS_COUNT,
     MSY_PACKS_LOST,       /* The number of contents that were neither there nor here. */
-    MSY_PACKS_TAGS_LSN,   /* This device's tags up to here are confirmed (pack_tags.h). */
+    MSY_PACKS_TAGS_SEQ,   /* This device's tags up to this change are confirmed (pack_tags.h). */
     MSY_PACKS_TAGS_SEALS, /* The snapshots that precede its later tags. */
     MSY_PACKS_HEALTH,     /* See pack_damage.h. */
     MSY_PACKS_UNSALVAGED, /* The contents that the last repair could not read from any pack. */
+    MSY_PACKS_TAGS_ACTOR, /* The two halves of the actor of MSY_PACKS_TAGS_SEQ. */
+    MSY_PACKS_TAGS_ACTOR_END,
     MSY_PACKS_MARKS
 };
 /* Returns 0 if the store cannot be read. */

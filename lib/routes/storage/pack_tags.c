@@ -27,11 +27,67 @@ struct promise_check {
     meshsync_error *lack;
     bool lacks_name; /* `lack` is about a name that a user has given. */
     struct msy_buf promises, absent;
-    uint64_t last_lsn; /* Of the newest tag that was looked at. */
-    uint64_t confirmed_lsn;
+    struct msy_tip last; /* The change of this device's newest tag, without its hash. */
+    uint64_t last_lsn, confirmed_lsn;
     const char *whole; /* The last tag that had all its files. Only differences are read. */
     struct msy_reference_difference scan;
 };
+
+/* ---- The last confirmation ---- */
+
+/* The marks name a change by its actor and sequence number, because installing a snapshot gives
+ * every change a new LSN. */
+static meshsync_status promise_save_last(const struct promise_check *check)
+{
+    struct msy_packs *packs = check->packs;
+    uint64_t marks[MSY_PACKS_MARKS];
+    const meshsync_status status = msy_packs_marks_get(packs->storage, marks, packs->error);
+    marks[MSY_PACKS_TAGS_SEQ] = check->last.seq;
+    marks[MSY_PACKS_TAGS_ACTOR] = msy_get_be64(check->last.actor.id);
+    marks[MSY_PACKS_TAGS_ACTOR_END] = msy_get_be64(check->last.actor.id + sizeof *marks);
+    return status == MESHSYNC_OK ? msy_packs_marks_put(packs->storage, marks, packs->error)
+                                 : status;
+}
+
+/* Gets the LSN of the marked change or, if that was discarded, of the device's last stored change
+ * before it. Yields 0 if there is none. */
+static meshsync_status promise_find_confirmed(struct msy_store_txn *txn, uint32_t space,
+                                              const uint64_t marks[MSY_PACKS_MARKS], uint64_t *lsn)
+{
+    struct msy_epoch epoch = {.has_predecessor = true,
+                              .predecessor.seq = marks[MSY_PACKS_TAGS_SEQ]};
+    meshsync_status status = MESHSYNC_OK;
+    msy_put_be64(epoch.predecessor.actor.id, marks[MSY_PACKS_TAGS_ACTOR]);
+    msy_put_be64(epoch.predecessor.actor.id + sizeof *marks, marks[MSY_PACKS_TAGS_ACTOR_END]);
+    while (status == MESHSYNC_OK && epoch.has_predecessor) {
+        struct msy_tip tip = epoch.predecessor;
+        status = msy_history_stored_until(txn, space, &tip.actor, &tip.seq, lsn);
+        if (status != MESHSYNC_E_END) {
+            return status;
+        }
+        status = msy_history_epoch(txn, space, &tip.actor, &epoch);
+    }
+    *lsn = 0;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+__attribute__((noinline)) static meshsync_status
+promise_note_last(struct promise_check *check, struct msy_store_txn *txn, uint64_t lsn)
+{
+    struct msy_record record;
+    struct msy_change_header header;
+    meshsync_bytes header_bytes, body;
+    const uint8_t *signature = NULL;
+    meshsync_status status = msy_history_record(txn, lsn, &record);
+    if (status == MESHSYNC_OK) {
+        status = msy_change_parse_header(record.change, &header, &header_bytes, &signature, &body);
+    }
+    if (status == MESHSYNC_OK) {
+        check->last = (struct msy_tip){.actor = header.actor, .seq = header.seq};
+        check->last_lsn = lsn;
+    }
+    return status;
+}
 
 /* ---- The unconfirmed tags ---- */
 
@@ -46,6 +102,10 @@ static meshsync_status promise_add(struct promise_check *check, struct msy_store
     uint64_t at_ms = 0;
     meshsync_status status = msy_access_author(txn, number, tag->lsn, device, &at_ms);
     if (status != MESHSYNC_OK || memcmp(device, space->node->id, sizeof device) != 0) {
+        return status;
+    }
+    if (tag->lsn > check->last_lsn &&
+        (status = promise_note_last(check, txn, tag->lsn)) != MESHSYNC_OK) {
         return status;
     }
     status = msy_tag_resolve(txn, number, tag->name, &target, NULL);
@@ -64,8 +124,8 @@ static meshsync_status promise_collect(struct promise_check *check)
     struct msy_store_txn *txn = NULL;
     struct msy_tag tag;
     char after[sizeof tag.name] = "";
-    meshsync_status status =
-        msy_packs_mark_get(check->packs, MSY_PACKS_TAGS_LSN, &check->confirmed_lsn);
+    uint64_t marks[MSY_PACKS_MARKS];
+    meshsync_status status = msy_packs_marks_get(check->packs->storage, marks, check->packs->error);
     status = status == MESHSYNC_OK
                  ? msy_node_begin_long_read(space->node, &txn, check->packs->error)
                  : status;
@@ -73,10 +133,10 @@ static meshsync_status promise_collect(struct promise_check *check)
         return status;
     }
     const uint32_t number = msy_space_in(txn, space->number), mark = msy_store_mark(txn);
+    status = promise_find_confirmed(txn, number, marks, &check->confirmed_lsn);
     while (status == MESHSYNC_OK &&
            (status = msy_tag_next(txn, number, msy_key_name(after), &tag)) == MESHSYNC_OK) {
         memcpy(after, tag.name, sizeof after);
-        check->last_lsn = tag.lsn > check->last_lsn ? tag.lsn : check->last_lsn;
         status = tag.lsn > check->confirmed_lsn ? promise_add(check, txn, &tag) : status;
         msy_store_release(txn, mark);
     }
@@ -321,8 +381,7 @@ static meshsync_status promise_confirm(struct promise_check *check)
     }
     status = status == MESHSYNC_OK ? promise_supply_all(check) : status;
     return status == MESHSYNC_OK && check->lack->status == MESHSYNC_OK && has_tags
-               ? msy_storage_unless_full(
-                     msy_packs_mark_put(packs, MSY_PACKS_TAGS_LSN, check->last_lsn))
+               ? msy_storage_unless_full(promise_save_last(check))
                : status;
 }
 
