@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parts of the PostgreSQL sink. docs/internals/postgresql-sink.md describes the design. */
+/* The parts of the PostgreSQL sink. docs/internals/connectors.md describes the design. */
 #ifndef DRIVERS_POSTGRES_SINK_H
 #define DRIVERS_POSTGRES_SINK_H
 
