@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Holds local deletions, and new files with them, while the folder's net loss exceeds a limit
- * (docs/internals/folders.md). */
+ * (docs/reference/folders.md). */
 #ifndef MSY_FOLDER_GUARD_H
 #define MSY_FOLDER_GUARD_H
 
