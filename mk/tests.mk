@@ -254,6 +254,7 @@ TESTS := \
     tests/unit/replica/test_install_faults.c \
     tests/unit/replica/test_install_previous_copy.c \
     tests/unit/replica/test_install_schedules.c \
+    tests/unit/replica/test_late_ttl.c \
     tests/unit/replica/test_pending.c \
     tests/unit/replica/test_pinned_tags.c \
     tests/unit/replica/test_scan.c \

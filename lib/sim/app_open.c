@@ -36,7 +36,6 @@ static meshsync_status app_copy(const struct msy_work *asked, struct msy_sim_wor
         status = msy_buf_append(&work->bytes, request->removals.data, request->removals.len);
     }
     work->request.mass = request->mass;
-    work->request.default_ttl = request->default_ttl;
     work->request.dry_run = request->dry_run;
     work->request.intents_count = request->intents_count;
     work->request.explicit_txn = request->explicit_txn;

@@ -141,6 +141,13 @@ def before_the_first_sync(checks, place):
     for name in "r", "t":
         device.run("collection", "lab", name, "--columns", "a:i8,b:i8")
     device.run("put", "lab", "r", "early", '{"a": 1}')
+    device.run("put", "lab", "r", "early", '{"b": 2}', "--update")
+    device.run("put", "lab", "t", "usual", '{"a": 1}')
+    rows = place.path("rows.csv")
+    with open(rows, "w", encoding="utf-8") as out:
+        out.write("key,a,b\nloaded,1,2\n")
+    for ttl in (), ("--ttl", "off"):  # The second load changes no cell.
+        checks.equal(device.run("import", "lab", "t", rows, *ttl).code, 0, "a load")
     device.run("put", "lab", "t", "never", '{"a": 1}', "--ttl", "off")
     device.run("put", "lab", "t", "never", '{"b": 2}', "--update")
     device.stop()
@@ -161,9 +168,12 @@ def before_the_first_sync(checks, place):
                 checks.equal(entries(device, "r"), 2, "the row lasts for its TTL")
             else:
                 checks.that(until(lambda: entries(device, "r") == 1, 30), "and is then deleted")
+                checks.that(until(lambda: device.run("get", "lab", "t", "usual").code != 0, 30),
+                            "as is one that preceded a write without a TTL")
             device.stop()
-    checks.equal([device.run("get", "lab", *at).code for at in (("r", "own"), ("t", "never"))],
-                 [0, 0], "the rows without a TTL stay")
+    lasting = ("r", "own"), ("t", "never"), ("t", "loaded")
+    checks.equal([device.run("get", "lab", *at).code for at in lasting],
+                 [0, 0, 0], "the rows without a TTL stay")
 
 
 def test(checks):

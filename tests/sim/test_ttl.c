@@ -305,12 +305,28 @@ static void a_late_policy_spares_what_must_never_expire(void **state)
     (void)state;
     links(2, meshsync_sim_cut);
     set_policy("r", (meshsync_policy){.ttl_ms = MINUTE_MS});
+    put(2, "first", 4, 0);
     put(2, "never", 1, 0);
     put(2, "never", 2, MESHSYNC_TTL_NONE);
     put(2, "usual", 3, 0);
     MUST(meshsync_sim_settle(sim, MINUTE_MS, &error));
     run(3 * MINUTE_MS);
-    assert_true(get(0, "never") == 2 && get(0, "usual") == 0);
+    assert_true(get(0, "never") == 2 && get(0, "usual") == 0 && get(0, "first") == 0);
+}
+
+static void a_policy_reaches_a_transaction_that_was_open_when_it_arrived(void **state)
+{
+    const meshsync_bytes key = meshsync_bytes_of("open");
+    const meshsync_value value = meshsync_value_int(1);
+    meshsync_txn *txn = NULL;
+    (void)state;
+    MUST(meshsync_txn_begin(space_at(2), &txn, &error));
+    MUST(meshsync_txn_put(txn, "r", &(meshsync_path){&key, 1}, &value, NULL, &error));
+    set_policy("r", (meshsync_policy){.ttl_ms = MINUTE_MS});
+    put(2, "never", 2, MESHSYNC_TTL_NONE);
+    MUST(meshsync_txn_commit(txn, NULL, NULL, &error));
+    run(3 * MINUTE_MS);
+    assert_true(get(0, "never") == 2 && get(0, "open") == 0);
 }
 
 static void a_condition_sees_what_reads_see(void **state)
@@ -457,9 +473,9 @@ static void many_end_at_once_and_their_room_is_used_again(void **state)
 }
 
 /* Node 0 founds a space with administrators, and the others join. */
-static void found(void)
+static void found(uint32_t version)
 {
-    const meshsync_space_plan plan = {.size = sizeof plan, .version = 2};
+    const meshsync_space_plan plan = {.size = sizeof plan, .version = version};
     char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
     meshsync_space *space = NULL;
     space_name = "ruled";
@@ -479,7 +495,7 @@ static void a_reader_hides_it_and_deletes_nothing(void **state)
     const meshsync_grant grant = {
         .size = sizeof grant, .device = id, .rights = MESHSYNC_ROLE_READER};
     (void)state;
-    found();
+    found(2);
     MUST(meshsync_sim_node_id(sim, 2, id));
     MUST(meshsync_access_grant(space_at(0), &grant, &error));
     put(0, "k", 7, MINUTE_MS);
@@ -499,7 +515,7 @@ static void it_ends_again_when_who_deleted_it_was_removed(void **state)
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     (void)state;
-    found();
+    found(2);
     put(2, "k", 7, MINUTE_MS);
     run(SOON_MS);
     links(0, meshsync_sim_cut);
@@ -513,6 +529,154 @@ static void it_ends_again_when_who_deleted_it_was_removed(void **state)
     run(3 * MINUTE_MS);
     assert_int_equal(made(1), before + 1);
     assert_int_equal(stored(1, "r"), 0);
+}
+
+/* ---- Rows that were written before their TTL arrived ---- */
+
+static meshsync_table *table;
+static meshsync_txn *row_txn; /* The open transaction of node 2, or NULL. */
+
+/* Adds a write of the cells a and b, or an update of b if `a` is 0. */
+static void row_add(const char *key, int64_t a, int64_t b, uint64_t ttl_ms)
+{
+    const meshsync_cell cells[] = {meshsync_cell_int("b", b), meshsync_cell_int("a", a)};
+    const meshsync_table_write write = {.size = sizeof write,
+                                        .key = meshsync_bytes_of(key),
+                                        .cells = cells,
+                                        .cells_count = a != 0 ? 2 : 1,
+                                        .mode =
+                                            a != 0 ? MESHSYNC_ROW_REPLACE : MESHSYNC_ROW_UPDATE};
+    MUST(row_txn == NULL ? meshsync_txn_begin(space_at(2), &row_txn, &error) : MESHSYNC_OK);
+    MUST(meshsync_txn_set_ttl(row_txn, ttl_ms, &error));
+    MUST(meshsync_table_put(table, row_txn, &write, &error));
+}
+
+static meshsync_token row_put(const char *key, int64_t a, int64_t b, uint64_t ttl_ms)
+{
+    meshsync_token token;
+    row_add(key, a, b, ttl_ms);
+    MUST(meshsync_txn_commit(row_txn, NULL, &token, &error));
+    row_txn = NULL;
+    return token;
+}
+
+static void row_undo(meshsync_token token)
+{
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_token_format(&token, version);
+    const meshsync_undo_selection selection = {.size = sizeof selection, .commit = version};
+    meshsync_undo_report report = {.size = sizeof report};
+    MUST(meshsync_undo(space_at(2), &selection, &report, &error));
+    assert_int_equal(report.commits, 1);
+}
+
+static void table_open(uint32_t node, bool by_column)
+{
+    meshsync_column columns[] = {{.name = "a"}, {.name = "b"}};
+    MUST(meshsync_type_parse("i8", &columns[0].type, &error));
+    columns[1].type = columns[0].type;
+    const meshsync_table_options options = {.size = sizeof options,
+                                            .columns = columns,
+                                            .columns_count = 2,
+                                            .create = node == 0,
+                                            .by_column = by_column};
+    meshsync_table_close(table);
+    MUST(meshsync_table_open(space_at(node), "t", &options, &table, &error));
+}
+
+/* Each of these rows must be whole. */
+static void assert_rows(const char *expected)
+{
+    meshsync_snapshot *snapshot = NULL;
+    char found[32] = "";
+    MUST(meshsync_snapshot_open(space_at(2), &snapshot, &error));
+    for (char key[] = "A"; key[0] <= 'z'; key[0]++) {
+        meshsync_table_row row = {.size = sizeof row};
+        const meshsync_status status =
+            meshsync_table_get(table, snapshot, meshsync_bytes_of(key), &row, &error);
+        MUST(status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status);
+        if (status == MESHSYNC_OK) {
+            assert_true(row.cells[0].integer != 0 && row.cells[1].integer != 0);
+            found[strlen(found)] = key[0];
+        }
+    }
+    meshsync_snapshot_close(snapshot);
+    assert_string_equal(found, expected);
+}
+
+/* The rows with capital keys must stay. */
+static void late_rows(uint32_t version, bool by_column)
+{
+    const uint64_t off = MESHSYNC_TTL_NONE;
+    found(version);
+    table_open(0, by_column);
+    run(SOON_MS);
+    table_open(2, by_column);
+    row_put("A", 1, 1, 0);
+    row_put("B", 1, 1, 0);
+    run(SOON_MS);
+    links(2, meshsync_sim_cut);
+    set_policy("t", (meshsync_policy){.ttl_ms = 10 * MINUTE_MS});
+    for (char key[] = "a"; key[0] <= 'e'; key[0]++) {
+        row_put(key, 1, 1, 0);
+    }
+    row_add("C", 1, 1, off); /* One commit has both kinds, and updates of both. */
+    row_add("f", 1, 1, 0);
+    row_add("D", 1, 1, off);
+    row_put("D", 0, 2, 0);
+    row_add("g", 1, 1, 0);
+    row_put("g", 0, 2, 0);
+    row_put("E", 1, 1, 0);
+    row_put("F", 1, 1, off);
+    row_put("G", 1, 1, off);
+    run(4 * MINUTE_MS);
+    row_add("A", 0, 2, 0);
+    row_add("C", 0, 2, 0);
+    row_put("b", 0, 2, 0);
+    row_put("b", 0, 3, 0);
+    row_put("E", 1, 2, off); /* Its first cell is unchanged. */
+    row_undo(row_put("c", 2, 2, off));
+    row_undo(row_put("B", 2, 2, 0));
+    row_undo(row_put("F", 2, 2, 0));
+    const meshsync_token whole = row_put("G", 2, 2, 0), update = row_put("d", 0, 2, 0);
+    row_put("G", 0, by_column ? 2 : 3, 0); /* By column, the undo would leave a new cell alone. */
+    row_put("d", 0, 3, 0);
+    row_undo(whole);
+    row_undo(update);
+    row_put("z", 1, 1, 0);
+    MUST(version == 4 ? meshsync_space_compact(space_at(2), NULL, NULL, &error) : MESHSYNC_OK);
+    MUST(meshsync_sim_settle(sim, MINUTE_MS, &error));
+    run(SOON_MS);
+    row_add("A", 0, 3, 0); /* The TTL has arrived. */
+    row_put("e", 0, 2, 0);
+    row_put("H", 1, 1, off);
+    run(3 * MINUTE_MS);
+    assert_rows("ABCDEFGHabcdefgz");
+    run(4 * MINUTE_MS);
+    assert_rows("ABCDEFGHz");
+    run(5 * MINUTE_MS);
+    assert_rows("ABCDEFGH");
+    assert_int_equal(stored(0, "t"), by_column ? 16 : 8);
+    meshsync_table_close(table);
+    table = NULL;
+}
+
+static void updates_and_undos_keep_when_a_row_expires(void **state)
+{
+    (void)state;
+    late_rows(2, false);
+}
+
+static void so_they_do_by_column(void **state)
+{
+    (void)state;
+    late_rows(2, true);
+}
+
+static void so_they_do_with_stamps(void **state)
+{
+    (void)state;
+    late_rows(4, false);
 }
 
 /* ---- Drawn courses ---- */
@@ -654,6 +818,10 @@ int main(void)
         CASE(what_is_written_again_stays),
         CASE(a_policy_reaches_what_was_written_before_it_arrived),
         CASE(a_late_policy_spares_what_must_never_expire),
+        CASE(a_policy_reaches_a_transaction_that_was_open_when_it_arrived),
+        CASE(updates_and_undos_keep_when_a_row_expires),
+        CASE(so_they_do_by_column),
+        CASE(so_they_do_with_stamps),
         CASE(a_condition_sees_what_reads_see),
         CASE(a_policy_holds_for_later_puts_at_all_nodes),
         CASE(a_snapshot_keeps_its_time_and_a_tag_its_values),

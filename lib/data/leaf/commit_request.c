@@ -5,9 +5,15 @@
 
 #include <string.h>
 
-/* An intent starts with a type byte and a condition byte. INTENT_EXACT is a flag in the condition
- * byte. */
-enum { INTENT_HEAD_BYTES = 2, INTENT_EXACT = 0x80 };
+/* An intent starts with a type byte and a condition byte. The latter also has these flags. With
+ * INTENT_HAS_ORIGIN, the intent ends with its ttl_origin (be64). */
+enum { INTENT_HEAD_BYTES = 2 };
+enum {
+    INTENT_EXACT = 0x80,
+    INTENT_ORIGIN_NOW = 0x40,
+    INTENT_HAS_ORIGIN = 0x20,
+    INTENT_FLAGS = 0xe0
+};
 enum { REQUEST_LEAD_BYTES = 2048 }; /* How far ahead a request is prefetched. */
 
 void msy_request_init(struct msy_request *request, struct msy_alloc *alloc)
@@ -29,10 +35,17 @@ void msy_request_reset(struct msy_request *request)
     request->mass = false;
     request->bulk = false;
     request->dry_run = false;
-    request->default_ttl = false;
     request->removals = (meshsync_bytes){NULL, 0};
     request->meta = (meshsync_bytes){NULL, 0};
     request->checks = (meshsync_bytes){NULL, 0};
+}
+
+static inline uint8_t request_condition_byte(const struct msy_intent *intent)
+{
+    return (uint8_t)(intent->condition | (intent->exact ? INTENT_EXACT : 0) |
+                     (intent->ttl_origin == MSY_ORIGIN_NOW     ? INTENT_ORIGIN_NOW
+                      : intent->ttl_origin != MSY_ORIGIN_NEVER ? INTENT_HAS_ORIGIN
+                                                               : 0));
 }
 
 meshsync_status msy_request_add(struct msy_request *request, const struct msy_intent *intent)
@@ -41,7 +54,8 @@ meshsync_status msy_request_add(struct msy_request *request, const struct msy_in
     const meshsync_bytes parts[PARTS] = {intent->collection, intent->path, intent->payload,
                                          intent->context};
     uint8_t varint[MSY_VARINT_BYTES_MAX];
-    size_t len = INTENT_HEAD_BYTES;
+    const uint8_t condition = request_condition_byte(intent);
+    size_t len = INTENT_HEAD_BYTES + ((condition & INTENT_HAS_ORIGIN) != 0 ? 8 : 0);
 #pragma GCC unroll 4
     for (size_t i = 0; i < PARTS; i++) {
         if (parts[i].len > request->bytes.max) {
@@ -57,7 +71,7 @@ meshsync_status msy_request_add(struct msy_request *request, const struct msy_in
     }
     uint8_t *at = request->bytes.data + request->bytes.len;
     *at++ = (uint8_t)intent->type;
-    *at++ = (uint8_t)(intent->condition | (intent->exact ? INTENT_EXACT : 0));
+    *at++ = condition;
 #pragma GCC unroll 4
     for (size_t i = 0; i < PARTS; i++) {
         at += msy_put_varint(at, parts[i].len);
@@ -65,6 +79,9 @@ meshsync_status msy_request_add(struct msy_request *request, const struct msy_in
             memcpy(at, parts[i].data, parts[i].len);
             at += parts[i].len;
         }
+    }
+    if ((condition & INTENT_HAS_ORIGIN) != 0) {
+        msy_put_be64(at, intent->ttl_origin);
     }
     request->bytes.len += len;
     request->intents_count += 1;
@@ -113,13 +130,21 @@ bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_
                                 false};
     request_prefetch(start, cursor.end);
     intent->type = (enum msy_intent_type)start[0];
-    intent->condition = (enum meshsync_condition_kind)(start[1] & ~INTENT_EXACT);
+    intent->condition = (enum meshsync_condition_kind)(start[1] & ~INTENT_FLAGS);
     intent->exact = (start[1] & INTENT_EXACT) != 0;
     if (!request_read_part(&cursor, &intent->collection) ||
         !request_read_part(&cursor, &intent->path) ||
         !request_read_part(&cursor, &intent->payload) ||
         !request_read_part(&cursor, &intent->context)) {
         return false;
+    }
+    intent->ttl_origin = (start[1] & INTENT_ORIGIN_NOW) != 0 ? MSY_ORIGIN_NOW : MSY_ORIGIN_NEVER;
+    if ((start[1] & INTENT_HAS_ORIGIN) != 0) {
+        if (cursor.end - cursor.at < 8) {
+            return false;
+        }
+        intent->ttl_origin = msy_get_be64(cursor.at);
+        cursor.at += 8;
     }
     *at = (size_t)(cursor.at - request->bytes.data);
     return true;
@@ -128,13 +153,13 @@ bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_
 void msy_request_skip_alike(const struct msy_request *request, size_t *at,
                             const struct msy_intent *intent)
 {
-    const uint8_t head[] = {(uint8_t)intent->type,
-                            (uint8_t)(intent->condition | (intent->exact ? INTENT_EXACT : 0)),
+    const uint8_t head[] = {(uint8_t)intent->type, request_condition_byte(intent),
                             (uint8_t)intent->collection.len};
     const meshsync_bytes name = intent->collection;
     const uint8_t *next = request->bytes.data + *at;
     const uint8_t *end = request->bytes.data + request->bytes.len;
-    while (name.len < 0x80 && (size_t)(end - next) > sizeof head + name.len && next[0] == head[0] &&
+    while (name.len < 0x80 && (head[1] & INTENT_HAS_ORIGIN) == 0 &&
+           (size_t)(end - next) > sizeof head + name.len && next[0] == head[0] &&
            next[1] == head[1] && next[2] == head[2] &&
            msy_bytes_equal(msy_bytes(next + sizeof head, name.len), name)) {
         struct msy_cursor cursor = {next + sizeof head + name.len, end, false};

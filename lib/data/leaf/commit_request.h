@@ -38,6 +38,10 @@ enum msy_unchanged {
     MSY_UNCHANGED_ALWAYS = 2 /* The row builds on an earlier write of the same request. */
 };
 
+/* Special values of msy_intent.ttl_origin. */
+#define MSY_ORIGIN_NEVER UINT64_C(0)
+#define MSY_ORIGIN_NOW UINT64_MAX
+
 struct msy_intent {
     enum msy_intent_type type;
     enum meshsync_condition_kind condition;
@@ -48,6 +52,9 @@ struct msy_intent {
     meshsync_bytes path;       /* Encoded path. */
     meshsync_bytes payload;
     meshsync_bytes context;
+    /* For a value without an expiry time, the timestamp from which a TTL counts that this node has
+     * not received yet (leaf/ttl_origin.h). */
+    uint64_t ttl_origin;
 };
 
 /* The number of keys, elements or fields that an undo removes from a collection, over all its
@@ -67,8 +74,6 @@ struct msy_request {
     bool bulk;               /* True if the request writes many adjacent keys in order. */
     bool dry_run;            /* True if the deletion guard should check the removals without
                                 recording them. */
-    bool default_ttl;        /* True if its values lack an expiry time only where the collection
-                                had no TTL (replica/ttl_late_policy.h). */
     meshsync_bytes removals; /* Array of struct msy_removal for the guard; owned by the caller. */
     meshsync_bytes meta;     /* Raw msgpack map or empty; owned by the caller. */
     meshsync_bytes checks;   /* See leaf/read_checks.h. May be empty; owned by the caller. */

@@ -84,7 +84,8 @@ enum msy_name_row {
     MSY_NAME_ROW_WATERMARK = 14,   /* be32 collection -> watermark (log/compact_collections.h) */
     MSY_NAME_ROW_ERASED = 15,      /* -> be64 LSN of an erasure that compacted changes depend on */
     MSY_NAME_ROW_REPLACED = 61,    /* actor, be64 seq -> u8 1 (state/excluded_rows.h) */
-    MSY_NAME_ROW_UNTIMED = 62,     /* name -> a run of commits (replica/ttl_late_policy.c) */
+    MSY_NAME_ROW_UNTIMED = 62,     /* name -> a run of commits (leaf/ttl_origin.h) */
+    MSY_NAME_ROW_ORIGIN = 63,      /* be64 LSN, be32 end -> a span of ops (leaf/ttl_origin.h) */
     MSY_NAME_ROW_FLOOR = 20,       /* actor -> be64 seq (log/history.h) */
     MSY_NAME_ROW_DISCARDED = 21    /* -> be64 LSNs of the last discarded changes (log/floor.c) */
 };

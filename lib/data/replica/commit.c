@@ -270,7 +270,9 @@ static size_t commit_read_run(const struct msy_request *request, size_t *positio
 
 static meshsync_status commit_apply_intent(struct msy_commit *at, const struct msy_intent *intent)
 {
-    const meshsync_status status = msy_commit_intent(at, intent);
+    const uint32_t first_op = at->replica->builder.ops_count;
+    meshsync_status status = msy_commit_intent(at, intent);
+    status = status == MESHSYNC_OK ? msy_late_ttl_note(at, intent, first_op) : status;
     if (intent->collection.len == 0 &&
         (at->space->row.version >= 2 || msy_control_is(intent->path, "upgrade"))) {
         commit_raise_version(&at->replica->header, intent, at->space->row.version);
@@ -490,7 +492,7 @@ static meshsync_status commit_finish(struct msy_commit *at, struct msy_tip *tip)
     if (space->row.local) {
         return commit_note_local(replica, at->lsn);
     }
-    status = msy_late_ttl_note_commit(replica, space, &replica->change, !at->declines_ttl);
+    status = msy_late_ttl_finish(at);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -597,7 +599,6 @@ static meshsync_status commit_one(struct msy_commit *at, const struct msy_replic
                                   &error);
     }
     if (status == MESHSYNC_OK) {
-        at->declines_ttl |= !event->request->default_ttl;
         status = commit_apply_request(at, event->request);
         *taken = true;
     }

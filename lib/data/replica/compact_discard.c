@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "base/path_encoding.h"
+#include "leaf/ttl_origin.h"
 #include "replica/compact_trim.h"
 
 /* ---- Per-collection watermarks ---- */
@@ -107,6 +108,7 @@ static meshsync_status discard_change(struct msy_compact_step *at,
     }
     struct msy_tip tip = {.actor = header->actor, .seq = header->seq};
     const bool has_data = msy_change_has_data(record.change);
+    const bool is_local = (record.flags & MSY_RECORD_LOCAL) != 0;
     const struct msy_ttl_entry expiry = {.at_ms = target->expiry_ms, .lsn = lsn};
     memcpy(tip.hash, record.hash, sizeof tip.hash);
     status = discard_stays(at, &tip, &target->kept);
@@ -123,6 +125,9 @@ static meshsync_status discard_change(struct msy_compact_step *at,
     msy_liveness_evict(at->own->liveness, target);
     at->discarded += 1;
     status = msy_history_discard(txn, at->space->number, lsn, &tip, has_data);
+    if (status == MESHSYNC_OK && is_local) {
+        status = msy_origin_spans_drop(txn, at->space->number, lsn);
+    }
     if (status == MESHSYNC_OK && expiry.at_ms != 0) {
         status = msy_ttl_queue_drop(txn, expiry);
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/dynamic_array.h"
+#include "leaf/ttl_origin.h"
 #include "replica/apply.h"
 #include "replica/common.h"
 #include "replica/counter_reset.h"
@@ -566,6 +567,10 @@ static meshsync_status apply_record(struct msy_install_job *job)
     const bool local = !forks && (change->old_flags & MSY_RECORD_LOCAL) != 0;
     status = msy_apply_record_at(replica, &job->copy, &change->parsed, change->tip.hash,
                                  local ? MSY_RECORD_LOCAL | MSY_RECORD_EXACT : 0, change->lsn);
+    if (status == MESHSYNC_OK && local) {
+        status = msy_origin_spans_copy(replica->txn, job->old, change->old_lsn, job->copy.number,
+                                       change->lsn);
+    }
     job->copy.changes -= change->tip.seq <= counted && !forks ? 1 : 0;
     if (job->pending && job->copy.control_dirty) {
         msy_pending_members(&replica->pending, job->copy.number);

@@ -157,6 +157,7 @@ struct msy_space_state {
     bool redactions_proven;    /* True if the space is known to have no struct msy_unproven. */
     uint64_t admit_controls;   /* Value of `controls` at the last search for devices to admit. */
     uint64_t ttl_controls;     /* Value of `controls` at the last search for late TTLs. */
+    uint64_t ttl_retry_ms;     /* When to repeat that search after it met damage, or 0. */
     uint64_t erasure_controls; /* Value of `controls` at the last search for erasures. */
     uint64_t erasure_lsn;      /* LSN of the newest unfinished erasure, or 0 if none. */
     uint64_t erasure_since_ms; /* When a tick first found an unfinished erasure, or 0. */
@@ -406,6 +407,14 @@ struct msy_kill_budget {
     uint32_t ops; /* Lower bound on the final number of ops in the change. */
 };
 
+/* The latest values of a change that have the same origin (replica/ttl_late_policy.h). */
+struct msy_commit_origins {
+    uint32_t collection; /* Of the last value. */
+    uint64_t origin;
+    uint32_t first, end; /* Their ops. */
+    bool has_run;        /* True if a collection of the change has a run. */
+};
+
 /* A local change that is being built. */
 struct msy_commit {
     struct msy_replica *replica;
@@ -421,7 +430,7 @@ struct msy_commit {
     bool flushed;             /* True if the state table reflects all earlier changes. */
     bool exact;               /* True if a write in the change lists the dots that it supersedes
                                  (replica/intent_exact.h). */
-    bool declines_ttl;        /* True if a request in the change lacks `default_ttl`. */
+    struct msy_commit_origins origins;
     struct msy_kill_budget kill_budget;
     meshsync_bytes meta;
 };

@@ -93,17 +93,22 @@ static meshsync_status ttl_commit(struct ttl_run *at)
 }
 
 /* Gets the expiry time of op `index` of the current change, or 0 if it has none. */
-static meshsync_status ttl_due(const struct ttl_run *at, uint32_t index, uint32_t record_flags,
-                               uint64_t *due_ms)
+static meshsync_status ttl_due(const struct ttl_run *at, uint64_t lsn, uint32_t index,
+                               uint32_t record_flags, uint64_t *due_ms)
 {
     const struct msy_op *op = &at->change.ops[index];
     meshsync_bytes payload = op->payload;
     *due_ms = op->kind == MSY_OP_VALUE ? msy_timed_open(&payload) : 0;
-    return op->kind == MSY_OP_VALUE && *due_ms == 0 && (record_flags & MSY_RECORD_LOCAL) != 0
-               ? msy_late_ttl_due(at->replica->txn, at->space->number,
-                                  at->change.collections[op->collection], at->change.header.hlc,
-                                  due_ms)
-               : MESHSYNC_OK;
+    if (op->kind != MSY_OP_VALUE || *due_ms != 0 || (record_flags & MSY_RECORD_LOCAL) == 0) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_late_ttl_due(at->replica->txn, at->space->number, &at->change, lsn, index, due_ms);
+    if (status != MESHSYNC_E_STORE_CORRUPT) {
+        return status;
+    }
+    *due_ms = at->now_ms + TTL_RETRY_MS; /* The policy may be repaired by then. */
+    return MESHSYNC_OK;
 }
 
 /* Adds a delete to the request for the value written by op `index` of the change at `lsn`. Does
@@ -158,7 +163,7 @@ static meshsync_status ttl_ops(struct ttl_run *at, uint64_t lsn, uint32_t record
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < at->change.ops_count && status == MESHSYNC_OK; i++) {
         uint64_t due_ms = 0;
-        status = ttl_due(at, i, record_flags, &due_ms);
+        status = ttl_due(at, lsn, i, record_flags, &due_ms);
         if (due_ms > at->now_ms || (due_ms != 0 && !ttl_has_space(at))) {
             next_ms = due_ms < next_ms ? due_ms : next_ms;
         } else if (due_ms != 0) {
@@ -227,7 +232,7 @@ static meshsync_status ttl_has_live(struct ttl_run *at, uint64_t lsn, uint32_t r
         struct msy_ws_leaf *leaf = NULL;
         uint32_t collection = 0;
         uint64_t due_ms = 0;
-        status = ttl_due(at, i, record_flags, &due_ms);
+        status = ttl_due(at, lsn, i, record_flags, &due_ms);
         if (due_ms == 0) {
             continue;
         }

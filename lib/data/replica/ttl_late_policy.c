@@ -1,66 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Keeps one row for each collection: the latest run of local commits whose values lack an expiry
- * time only because no TTL was known. A value that lacks one on purpose ends the run. Without the
- * row, nothing expires, so neither damage nor the writes of an earlier release can lose data.
- */
+/* Keeps the runs and spans of leaf/ttl_origin.h, and queues a run's changes once it has a TTL. */
 #include "replica/ttl_late_policy.h"
 
+#include "leaf/ttl_origin.h"
 #include "replica/ttl_schedule.h"
 #include "wire/value_ttl.h"
 
 enum {
-    UNTIMED_KEY_BYTES = 5 + MESHSYNC_NAME_BYTES_MAX,
-    UNTIMED_ROW_BYTES = 20,
-    UNTIMED_SPARE_BYTES = 64 << 10 /* With less free space, a tick could fill the store. */
+    UNTIMED_SPARE_BYTES = 64 << 10, /* With less free space, a tick could fill the store. */
+    UNTIMED_RETRY_MS = 60000        /* Each try after damage may read many changes. */
 };
-#define UNTIMED_OPEN UINT64_MAX
-
-struct untimed_run {
-    uint64_t first_hlc;
-    uint64_t last_hlc; /* UNTIMED_OPEN while the run continues. */
-    uint32_t queued;   /* The copy of the space whose changes were queued, or 0 before a TTL. */
-};
-
-static meshsync_bytes untimed_key(uint8_t key[UNTIMED_KEY_BYTES], uint32_t space,
-                                  meshsync_bytes name)
-{
-    const size_t len = name.len < MESHSYNC_NAME_BYTES_MAX ? name.len : MESHSYNC_NAME_BYTES_MAX;
-    msy_put_be32(key, space);
-    key[4] = MSY_NAME_ROW_UNTIMED;
-    if (len > 0) {
-        memcpy(key + 5, name.data, len);
-    }
-    return msy_bytes(key, 5 + len);
-}
 
 static meshsync_status untimed_absent_is_ok(meshsync_status status)
 {
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
-/* Yields zeros if there is no run. */
-static meshsync_status untimed_get(struct msy_store_txn *txn, meshsync_bytes key,
-                                   struct untimed_run *run)
-{
-    meshsync_bytes row;
-    const meshsync_status status = msy_store_get(txn, MSY_TABLE_NAMES, key, &row);
-    *run = (struct untimed_run){.last_hlc = 0};
-    if (status == MESHSYNC_OK && row.len == UNTIMED_ROW_BYTES) {
-        *run = (struct untimed_run){msy_get_be64(row.data), msy_get_be64(row.data + 8),
-                                    msy_get_be32(row.data + 16)};
-    }
-    return untimed_absent_is_ok(status);
-}
-
-static meshsync_status untimed_put(struct msy_store_txn *txn, meshsync_bytes key,
-                                   struct untimed_run run)
-{
-    uint8_t row[UNTIMED_ROW_BYTES];
-    msy_put_be64(row, run.first_hlc);
-    msy_put_be64(row + 8, run.last_hlc);
-    msy_put_be32(row + 16, run.queued);
-    return msy_store_put(txn, MSY_TABLE_NAMES, key, msy_bytes(row, sizeof row), MSY_PUT_ANY);
 }
 
 static meshsync_status untimed_find_ttl(struct msy_store_txn *txn, uint32_t space,
@@ -72,79 +25,82 @@ static meshsync_status untimed_find_ttl(struct msy_store_txn *txn, uint32_t spac
     return untimed_absent_is_ok(status);
 }
 
-/* ---- Committing ---- */
-
-static meshsync_status untimed_note(struct msy_store_txn *txn, uint32_t space, meshsync_bytes name,
-                                    uint64_t hlc, bool is_default)
-{
-    uint8_t bytes[UNTIMED_KEY_BYTES];
-    const meshsync_bytes key = untimed_key(bytes, space, name);
-    struct untimed_run run;
-    uint64_t ttl_ms = 0;
-    meshsync_status status = untimed_get(txn, key, &run);
-    if (status != MESHSYNC_OK || is_default == (run.last_hlc == UNTIMED_OPEN)) {
-        return status;
-    }
-    status = run.last_hlc != 0 ? untimed_find_ttl(txn, space, name, &ttl_ms) : status;
-    if (status != MESHSYNC_OK || (is_default && ttl_ms != 0)) {
-        return status; /* The transaction began before the TTL arrived. Keep the earlier run. */
-    }
-    if (is_default) {
-        return untimed_put(txn, key, (struct untimed_run){hlc, UNTIMED_OPEN, 0});
-    }
-    run.last_hlc = hlc - 1;
-    return ttl_ms != 0 ? untimed_put(txn, key, run) : msy_store_del(txn, MSY_TABLE_NAMES, key);
-}
-
-meshsync_status msy_late_ttl_note_commit(struct msy_replica *replica,
-                                         const struct msy_space_state *space,
-                                         const struct msy_change *change, bool is_default)
-{
-    uint32_t noted = UINT32_MAX;
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
-        const struct msy_op *op = &change->ops[i];
-        meshsync_bytes payload = op->payload;
-        if (op->collection != noted && op->kind == MSY_OP_VALUE &&
-            change->collections[op->collection].len > 0 && msy_timed_open(&payload) == 0) {
-            noted = op->collection;
-            status = untimed_note(replica->txn, space->number, change->collections[noted],
-                                  change->header.hlc, is_default);
-        }
-    }
-    return status;
-}
-
-/* ---- Applying a TTL ---- */
-
 static uint64_t untimed_due_ms(uint64_t hlc, uint64_t ttl_ms)
 {
     return msy_hlc_ms(hlc) + (ttl_ms < MSY_EXPIRY_MS_MAX ? ttl_ms : MSY_EXPIRY_MS_MAX);
 }
 
-/* A damaged record must not fail each tick, which would block its repair. */
-static meshsync_status untimed_skip_damage(struct msy_replica *replica, meshsync_status status)
+/* ---- Committing ---- */
+
+/* Makes the run of the current collection include the change, which has a value with `origin`. */
+static meshsync_status untimed_join_run(struct msy_commit *at, uint64_t origin)
 {
-    if (status != MESHSYNC_E_STORE_CORRUPT) {
+    struct msy_replica *replica = at->replica;
+    const uint32_t space = at->space->number;
+    struct msy_origin_run run;
+    uint64_t ttl_ms = 0;
+    meshsync_status status = msy_origin_run_get(replica->txn, space, at->name, &run);
+    at->origins.has_run |= run.last_hlc != 0 || run.is_damaged;
+    if (status != MESHSYNC_OK || origin == MSY_ORIGIN_NEVER || run.last_hlc == MSY_RUN_OPEN) {
         return status;
     }
-    msy_log_write(replica->log, MSY_LOG_WARN, "replica",
-                  "a record is damaged, so values that preceded a TTL expire only after a restart");
-    return MESHSYNC_E_NOT_FOUND;
+    struct msy_hlc clock = replica->hlc;
+    const uint64_t hlc = msy_hlc_next(&clock, replica->now_ms); /* That of the change. */
+    status = run.last_hlc != 0 ? untimed_find_ttl(replica->txn, space, at->name, &ttl_ms) : status;
+    if (status == MESHSYNC_OK &&
+        ttl_ms != 0) { /* An update, or a transaction that began earlier. */
+        run.last_hlc = hlc > run.last_hlc ? hlc : run.last_hlc;
+        status = msy_ttl_schedule(replica, at->lsn, untimed_due_ms(run.first_hlc, ttl_ms), 0);
+    } else if (status == MESHSYNC_OK && origin == MSY_ORIGIN_NOW) {
+        run = (struct msy_origin_run){.first_hlc = hlc, .last_hlc = MSY_RUN_OPEN};
+        at->space->ttl_controls = 0; /* A TTL may have arrived during the transaction. */
+    } else {
+        return status;
+    }
+    return status == MESHSYNC_OK ? msy_origin_run_put(replica->txn, space, at->name, &run) : status;
 }
 
-/* Yields 0 for a stub. */
-static meshsync_status untimed_read_hlc(struct msy_replica *replica, uint64_t lsn, uint64_t *hlc)
+static meshsync_status untimed_end_span(struct msy_commit *at)
 {
-    struct msy_record record;
-    meshsync_status status = msy_history_record_head(replica->txn, lsn, &record);
-    *hlc = 0;
-    if (status == MESHSYNC_OK && !msy_record_is_stub(&record)) {
-        status = msy_control_header(&record, &replica->scratch_header);
-        *hlc = status == MESHSYNC_OK ? replica->scratch_header.hlc : 0;
+    const struct msy_commit_origins *span = &at->origins;
+    return span->end == 0 || span->origin == MSY_ORIGIN_NOW
+               ? MESHSYNC_OK
+               : msy_origin_span_put(at->replica->txn, at->space->number, at->lsn, span->first,
+                                     span->end, span->origin);
+}
+
+meshsync_status msy_late_ttl_note(struct msy_commit *at, const struct msy_intent *intent,
+                                  uint32_t first_op)
+{
+    struct msy_commit_origins *span = &at->origins;
+    meshsync_bytes payload = intent->payload;
+    struct msy_exact exact;
+    const bool is_value = intent->type == MSY_INTENT_PUT ||
+                          (intent->type == MSY_INTENT_EXACT &&
+                           msy_exact_read(intent->context, &exact) && exact.kind == MSY_OP_VALUE);
+    if (!is_value || intent->collection.len == 0 || at->space->row.local ||
+        msy_timed_open(&payload) != 0) {
+        return MESHSYNC_OK;
     }
+    const bool begins = span->end == 0 || span->origin != intent->ttl_origin;
+    meshsync_status status = begins ? untimed_end_span(at) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && (begins || span->collection != at->collection->number)) {
+        status = untimed_join_run(at, intent->ttl_origin);
+    }
+    span->collection = at->collection->number;
+    span->origin = intent->ttl_origin;
+    span->first = begins ? first_op : span->first;
+    span->end = at->replica->builder.ops_count;
     return status;
 }
+
+meshsync_status msy_late_ttl_finish(struct msy_commit *at)
+{
+    /* A run that begins later excludes this change anyway. */
+    return at->origins.has_run ? untimed_end_span(at) : MESHSYNC_OK;
+}
+
+/* ---- Applying a TTL ---- */
 
 /* Steps to the device's previous change. Returns E_NOT_FOUND before the first. */
 static meshsync_status untimed_previous(struct msy_store_txn *txn, uint32_t space,
@@ -161,32 +117,32 @@ static meshsync_status untimed_previous(struct msy_store_txn *txn, uint32_t spac
 
 /* Queues the changes of a run. Returns E_BUSY if the store is nearly full. */
 static meshsync_status untimed_queue(struct msy_replica *replica,
-                                     const struct msy_space_state *space, struct untimed_run *run,
-                                     uint64_t ttl_ms)
+                                     const struct msy_space_state *space,
+                                     struct msy_origin_run *run, uint64_t ttl_ms)
 {
     struct msy_store_txn *txn = replica->txn;
     struct msy_tip tip = space->own.last;
-    meshsync_status status = space->has_own ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
+    meshsync_status status = MESHSYNC_OK;
     const uint32_t mark = msy_store_mark(txn);
     for (uint64_t hlc = 0; status == MESHSYNC_OK && (hlc == 0 || hlc > run->first_hlc);) {
         uint64_t lsn = 0;
         msy_store_release(txn, mark);
-        status = msy_history_find(txn, space->number, &tip.actor, tip.seq, NULL, &lsn);
         hlc = 0;
-        status = status == MESHSYNC_OK            ? untimed_read_hlc(replica, lsn, &hlc)
-                 : status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK
-                                                  : status;
-        status = untimed_skip_damage(replica, status);
-        if (status == MESHSYNC_OK && hlc >= run->first_hlc && hlc <= run->last_hlc) {
-            /* With the delay for a peer's change, a newer policy has time to arrive as well. */
-            status = msy_store_spare(txn) < UNTIMED_SPARE_BYTES
-                         ? MESHSYNC_E_BUSY
-                         : msy_ttl_schedule(replica, lsn, untimed_due_ms(hlc, ttl_ms), 0);
+        status = msy_history_find(txn, space->number, &tip.actor, tip.seq, NULL, &lsn);
+        status = status == MESHSYNC_OK ? msy_control_timestamp(txn, lsn, &hlc) : status;
+        /* The queue itself waits for the repair of a change. */
+        const bool is_damaged = status == MESHSYNC_E_STORE_CORRUPT && lsn != 0;
+        status = is_damaged || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+        if (status == MESHSYNC_OK && (is_damaged || msy_origin_run_has(run, hlc))) {
+            /* No value of the run is due earlier. With the delay for a peer's change, a newer
+             * policy has time to arrive as well. */
+            status =
+                msy_store_spare(txn) < UNTIMED_SPARE_BYTES
+                    ? MESHSYNC_E_BUSY
+                    : msy_ttl_schedule(replica, lsn, untimed_due_ms(run->first_hlc, ttl_ms), 0);
             run->queued = space->number;
         }
-        status = status == MESHSYNC_OK
-                     ? untimed_skip_damage(replica, untimed_previous(txn, space->number, &tip))
-                     : status;
+        status = status == MESHSYNC_OK ? untimed_previous(txn, space->number, &tip) : status;
     }
     return untimed_absent_is_ok(status);
 }
@@ -197,19 +153,19 @@ static meshsync_status untimed_apply(struct msy_replica *replica,
                                      const struct msy_space_state *space,
                                      const struct msy_policy *policy)
 {
-    uint8_t bytes[UNTIMED_KEY_BYTES];
-    const meshsync_bytes key = untimed_key(bytes, space->number, msy_key_name(policy->name));
-    struct untimed_run run;
+    const meshsync_bytes name = msy_key_name(policy->name);
+    struct msy_origin_run run;
     uint64_t policy_hlc = 0;
-    meshsync_status status = untimed_skip_damage(replica, untimed_get(replica->txn, key, &run));
-    if (status != MESHSYNC_OK || run.last_hlc == 0 || run.queued == space->number) {
+    meshsync_status status = msy_origin_run_get(replica->txn, space->number, name, &run);
+    if (status != MESHSYNC_OK || run.last_hlc == 0 ||
+        run.queued == (policy->ttl_ms != 0 ? space->number : 0)) {
         return status;
     }
     if (msy_store_spare(replica->txn) < UNTIMED_SPARE_BYTES) {
         return MESHSYNC_E_BUSY;
     }
     if (run.queued == 0) {
-        status = untimed_skip_damage(replica, untimed_read_hlc(replica, policy->lsn, &policy_hlc));
+        status = msy_control_timestamp(replica->txn, policy->lsn, &policy_hlc);
         if (policy_hlc == 0) {
             return untimed_absent_is_ok(status);
         }
@@ -217,29 +173,42 @@ static meshsync_status untimed_apply(struct msy_replica *replica,
         run.last_hlc = run.last_hlc < replica->hlc.last ? run.last_hlc : replica->hlc.last;
     }
     replica->swept = true; /* Otherwise the writes of a tick are not committed. */
-    status = untimed_queue(replica, space, &run, policy->ttl_ms);
-    return status != MESHSYNC_OK         ? status
-           : run.queued == space->number ? untimed_put(replica->txn, key, run)
-                                         : msy_store_del(replica->txn, MSY_TABLE_NAMES, key);
+    run.queued = 0;
+    status = policy->ttl_ms != 0 ? untimed_queue(replica, space, &run, policy->ttl_ms) : status;
+    return status == MESHSYNC_OK ? msy_origin_run_put(replica->txn, space->number, name,
+                                                      run.queued != 0 ? &run : NULL)
+                                 : status;
 }
 
 static meshsync_status untimed_review(struct msy_replica *replica, struct msy_space_state *space)
 {
     char after[MESHSYNC_NAME_BYTES_MAX + 1] = "";
     struct msy_policy policy;
+    bool is_damaged = false;
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK &&
-           (status = untimed_skip_damage(replica, msy_policy_next(replica->txn, space->number,
-                                                                  msy_key_name(after), &policy))) ==
+           (status = msy_policy_next(replica->txn, space->number, msy_key_name(after), &policy)) ==
                MESHSYNC_OK) {
         memcpy(after, policy.name, sizeof after);
-        status = policy.ttl_ms != 0 ? untimed_apply(replica, space, &policy) : status;
+        status = untimed_apply(replica, space, &policy);
+        is_damaged = is_damaged || status == MESHSYNC_E_STORE_CORRUPT;
+        status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
     }
     if (status == MESHSYNC_E_BUSY) {
         return MESHSYNC_OK; /* A later tick tries again. */
     }
+    /* Damage must not fail each tick, which would block its repair. */
+    is_damaged = is_damaged || status == MESHSYNC_E_STORE_CORRUPT;
+    if (is_damaged && space->ttl_retry_ms == 0) {
+        msy_log_write(replica->log, MSY_LOG_WARN, "replica",
+                      "a record is damaged, so values that were written before their TTL arrived "
+                      "expire only once it is repaired");
+    }
     space->ttl_controls = space->controls;
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : untimed_absent_is_ok(status);
+    space->ttl_retry_ms = is_damaged ? replica->now_ms + UNTIMED_RETRY_MS : 0;
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT
+               ? MESHSYNC_OK
+               : untimed_absent_is_ok(status);
 }
 
 meshsync_status msy_late_ttl_tick(struct msy_replica *replica)
@@ -247,8 +216,9 @@ meshsync_status msy_late_ttl_tick(struct msy_replica *replica)
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
         struct msy_space_state *space = &replica->spaces[i];
-        if (space->ttl_controls != space->controls && space->has_own && !space->hidden &&
-            !space->erased) {
+        const bool is_due = space->ttl_controls != space->controls ||
+                            (space->ttl_retry_ms != 0 && space->ttl_retry_ms <= replica->now_ms);
+        if (is_due && space->has_own && !space->hidden && !space->erased) {
             status = untimed_review(replica, space);
         }
     }
@@ -256,15 +226,21 @@ meshsync_status msy_late_ttl_tick(struct msy_replica *replica)
 }
 
 meshsync_status msy_late_ttl_due(struct msy_store_txn *txn, uint32_t space,
-                                 meshsync_bytes collection, uint64_t hlc, uint64_t *due_ms)
+                                 const struct msy_change *change, uint64_t lsn, uint32_t index,
+                                 uint64_t *due_ms)
 {
-    uint8_t key[UNTIMED_KEY_BYTES];
-    struct untimed_run run;
+    const meshsync_bytes name = change->collections[change->ops[index].collection];
+    struct msy_origin_change known = {lsn, change->header.hlc};
+    struct msy_origin_run run;
+    uint64_t origin = MSY_ORIGIN_NEVER;
     uint64_t ttl_ms = 0;
-    meshsync_status status = untimed_get(txn, untimed_key(key, space, collection), &run);
-    if (run.queued != 0 && hlc >= run.first_hlc && hlc <= run.last_hlc) {
-        status = untimed_find_ttl(txn, space, collection, &ttl_ms);
+    meshsync_status status = msy_origin_run_get(txn, space, name, &run);
+    if (run.queued != 0) {
+        status = msy_origin_of(txn, space, &known, lsn, index, &origin);
     }
-    *due_ms = ttl_ms != 0 ? untimed_due_ms(hlc, ttl_ms) : 0;
+    if (status == MESHSYNC_OK && msy_origin_run_has(&run, origin)) {
+        status = untimed_find_ttl(txn, space, name, &ttl_ms);
+    }
+    *due_ms = ttl_ms != 0 ? untimed_due_ms(origin, ttl_ms) : 0;
     return status;
 }

@@ -9,14 +9,17 @@
 
 #include "replica/machine.h"
 
-/* Records a local change. `is_default` is true if all its requests have `default_ttl`. */
-meshsync_status msy_late_ttl_note_commit(struct msy_replica *replica,
-                                         const struct msy_space_state *space,
-                                         const struct msy_change *change, bool is_default);
+/* Records the origin of an intent's value (leaf/ttl_origin.h). Call it after the intent has added
+ * its ops, which start at `first_op`. */
+meshsync_status msy_late_ttl_note(struct msy_commit *at, const struct msy_intent *intent,
+                                  uint32_t first_op);
+/* Completes that record. */
+meshsync_status msy_late_ttl_finish(struct msy_commit *at);
 /* Queues the changes to which a newly received TTL applies. */
 meshsync_status msy_late_ttl_tick(struct msy_replica *replica);
-/* Gets the expiry time of a value without one, which this node wrote at `hlc`, or 0. */
+/* Gets the expiry time of op `index` of the local change at `lsn`, whose value has none, or 0. */
 meshsync_status msy_late_ttl_due(struct msy_store_txn *txn, uint32_t space,
-                                 meshsync_bytes collection, uint64_t hlc, uint64_t *due_ms);
+                                 const struct msy_change *change, uint64_t lsn, uint32_t index,
+                                 uint64_t *due_ms);
 
 #endif

@@ -145,7 +145,9 @@ meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync
                                 .condition = MESHSYNC_IF_ANY,
                                 .collection = msy_key_name(at->schema.name),
                                 .path = at->path,
-                                .payload = payload};
+                                .payload = payload,
+                                .ttl_origin = at->ttl_origin};
+    at->ttl_origin = MSY_ORIGIN_NEVER;
     msy_buf_reset(context);
     const size_t start = msy_buf_begin(context);
     (void)msy_buf_append_varint(context, kind);

@@ -44,6 +44,7 @@ struct msy_undo_path {
     size_t scalar_len;
 
     struct msy_undo_dots dots;    /* Dots that the next op will reference. */
+    uint64_t ttl_origin;          /* That of the next op. */
     struct msy_ref discarded;     /* The change of the item of `dots` that has LSN 0, if any. */
     struct msy_undo_dots killers; /* Scratch list of changes; index is unused. */
     struct msy_undo_dots later;

@@ -19,6 +19,7 @@
 #include "leaf/clear.h"
 #include "leaf/control.h"
 #include "leaf/lww_order.h"
+#include "leaf/ttl_origin.h"
 #include "wire/value_ttl.h"
 
 enum {
@@ -380,6 +381,37 @@ static uint32_t values_first_written(const struct values *wanted, const struct v
     return first;
 }
 
+/* Writes a value that is made of `items`. A TTL that arrives late counts from the latest of their
+ * origins. A row whose cells were reverted is also made of its earlier versions. */
+static meshsync_status values_write_from(struct msy_undo_path *at, const struct values_item *items,
+                                         uint32_t count, meshsync_bytes payload)
+{
+    const uint32_t space = at->undo->space;
+    struct msy_origin_change cache = {.lsn = 0};
+    struct msy_origin_run run;
+    uint64_t origin = MSY_ORIGIN_NEVER;
+    bool is_reverted = false;
+    meshsync_status status =
+        msy_origin_run_get(at->txn, space, msy_key_name(at->schema.name), &run);
+    uint64_t latest = run.first_hlc;
+    for (uint32_t i = 0; i < count && latest != MSY_ORIGIN_NEVER && status == MESHSYNC_OK; i++) {
+        status = msy_origin_of(at->txn, space, &cache, items[i].lsn, items[i].index, &origin);
+        latest =
+            msy_origin_run_has(&run, origin) ? msy_origin_later(latest, origin) : MSY_ORIGIN_NEVER;
+        is_reverted = is_reverted || items[i].payload.data != items[i].stored.data;
+    }
+    for (uint32_t i = 0; is_reverted && i < at->row.count && status == MESHSYNC_OK; i++) {
+        const struct msy_undo_value *value = &at->row.versions[i].value;
+        if (!at->row.versions[i].omitted) {
+            status = msy_origin_of(at->txn, space, &cache, value->lsn, value->op.index, &origin);
+            latest = msy_origin_run_has(&run, origin) ? msy_origin_later(latest, origin)
+                                                      : MSY_ORIGIN_NEVER;
+        }
+    }
+    at->ttl_origin = latest;
+    return status == MESHSYNC_OK ? msy_undo_write(at, MSY_OP_VALUE, payload) : status;
+}
+
 static meshsync_status values_write(struct values *wanted, const struct values *live)
 {
     struct msy_undo_path *at = wanted->at;
@@ -401,7 +433,7 @@ static meshsync_status values_write(struct values *wanted, const struct values *
         }
         gone.count = 0;
         if (status == MESHSYNC_OK) {
-            status = msy_undo_write(at, MSY_OP_VALUE, item->payload);
+            status = values_write_from(at, item, 1, item->payload);
         }
         at->effect.restored = at->effect.restored || item->back;
     }
@@ -556,7 +588,8 @@ static meshsync_status values_write_row(const struct values *wanted, const struc
         status = values_supersede(at, &live->items[i]);
     }
     at->effect.restored = true;
-    return status == MESHSYNC_OK ? msy_undo_write(at, MSY_OP_VALUE, payload) : status;
+    return status == MESHSYNC_OK ? values_write_from(at, wanted->items, wanted->count, payload)
+                                 : status;
 }
 
 static meshsync_status values_siblings(struct msy_undo_path *at)

@@ -372,6 +372,7 @@ static meshsync_status txn_put(meshsync_txn *txn, const char *collection, const 
         status = rules->check_put(txn, &intent, error);
     }
     if (status == MESHSYNC_OK) {
+        intent.ttl_origin = msy_txn_new_origin(txn);
         status = txn_add_expiry(txn, &intent.payload, error);
     }
     return status == MESHSYNC_OK ? txn_add(txn, &intent, error) : status;

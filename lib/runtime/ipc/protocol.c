@@ -21,14 +21,7 @@ enum {
     SHARE_FIRST_BYTES = 4096
 };
 
-enum {
-    SHARE_EXPLICIT = 1,
-    SHARE_MASS = 2,
-    SHARE_DRY_RUN = 4,
-    SHARE_CHECKS = 8,
-    SHARE_DEFAULT_TTL = 16,
-    SHARE_FLAGS = 31
-};
+enum { SHARE_EXPLICIT = 1, SHARE_MASS = 2, SHARE_DRY_RUN = 4, SHARE_CHECKS = 8, SHARE_FLAGS = 15 };
 
 meshsync_status msy_share_store_id(meshsync_node *node, int folder_fd,
                                    uint8_t id[MSY_SHARE_STORE_BYTES], meshsync_error *error)
@@ -264,7 +257,6 @@ meshsync_status msy_share_put_event(struct msy_buf *out, const struct msy_replic
     }
     (void)msy_buf_append_u8(out, (uint8_t)((request->explicit_txn ? SHARE_EXPLICIT : 0) |
                                            (request->mass ? SHARE_MASS : 0) |
-                                           (request->default_ttl ? SHARE_DEFAULT_TTL : 0) |
                                            (request->checks.len > 0 ? SHARE_CHECKS : 0) |
                                            (request->dry_run ? SHARE_DRY_RUN : 0)));
     (void)msy_buf_append_varint(out, event->lsn);
@@ -306,7 +298,6 @@ static meshsync_status share_get_commit(struct msy_cursor *in, struct msy_work *
     }
     request->explicit_txn = (flags & SHARE_EXPLICIT) != 0;
     request->mass = (flags & SHARE_MASS) != 0;
-    request->default_ttl = (flags & SHARE_DEFAULT_TTL) != 0;
     request->dry_run = (flags & SHARE_DRY_RUN) != 0;
     work->event.request = request;
     return msy_buf_append(&request->bytes, intents.data, intents.len);

@@ -3,6 +3,7 @@
  * overlay for reading uncommitted writes. */
 #include "node/txn.h"
 
+#include "leaf/ttl_origin.h"
 #include <stddef.h>
 
 #include "base/path_encoding.h"
@@ -137,7 +138,7 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
     txn->ttl_ms = 0;
     txn->due_ms = 0;
     txn->committed_ms = 0;
-    txn->work.request.default_ttl = true;
+    txn->latest_origin = 1; /* The earliest timestamp. */
     txn->ttl_applied = false;
     txn->ttl_missed = false;
     txn->unchecked = false;
@@ -342,7 +343,6 @@ meshsync_status msy_txn_add_expiry(meshsync_txn *txn, meshsync_bytes *payload,
 {
     const uint64_t ttl_ms = txn->ttl_ms != 0 ? txn->ttl_ms : txn->policy_ttl_ms;
     if (txn->due_ms == 0 && (ttl_ms == 0 || ttl_ms == MESHSYNC_TTL_NONE)) {
-        txn->work.request.default_ttl &= ttl_ms == 0;
         return MESHSYNC_OK;
     }
     meshsync_status status = txn->due_ms == 0 && txn->committed_ms == 0
@@ -389,6 +389,9 @@ meshsync_status msy_txn_add(meshsync_txn *txn, const struct msy_intent *intent,
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "transaction: %s", meshsync_strerror(status));
+    }
+    if (intent->type == MSY_INTENT_PUT && intent->collection.len > 0) {
+        txn->latest_origin = msy_origin_later(txn->latest_origin, intent->ttl_origin);
     }
     if (txn->has_snapshot && txn->snapshot.open) {
         status = msy_overlay_apply(&txn->snapshot.view, intent, &txn->over_index, error);

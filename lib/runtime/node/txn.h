@@ -55,6 +55,7 @@ struct meshsync_txn {
     uint64_t ttl_ms;            /* Set by meshsync_txn_set_ttl(), or 0. */
     uint64_t due_ms;            /* Expiry time set by meshsync_txn_set_due(), or 0. */
     uint64_t committed_ms;      /* The time of the last commit, or 0 until a TTL needs it. */
+    uint64_t latest_origin;     /* No value that it has put has a later msy_intent.ttl_origin. */
     bool ttl_applied;           /* True if a value was written while `ttl_ms` or `due_ms` was
                                    set. */
     bool ttl_missed;            /* True if a counter or set was updated while `ttl_ms` or `due_ms`
@@ -103,6 +104,12 @@ meshsync_status msy_txn_encode(meshsync_txn *txn, const meshsync_value *value,
  * policy sets one. */
 meshsync_status msy_txn_add_expiry(meshsync_txn *txn, meshsync_bytes *payload,
                                    meshsync_error *error);
+/* Returns the ttl_origin of a new value in the collection last passed to msy_txn_type(). */
+static inline uint64_t msy_txn_new_origin(const meshsync_txn *txn)
+{
+    return (txn->policy_ttl_ms | txn->ttl_ms | txn->due_ms) == 0 ? MSY_ORIGIN_NOW
+                                                                 : MSY_ORIGIN_NEVER;
+}
 /* Sets the commit's metadata, which records why the change was made. Fails with E_INVALID or
  * E_LIMIT. */
 meshsync_status msy_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage,

@@ -3,6 +3,7 @@
 #ifndef MSY_TABLE_HANDLE_H
 #define MSY_TABLE_HANDLE_H
 
+#include "leaf/ttl_origin.h"
 #include "table/merged_row.h"
 #include "table/row_select.h"
 #include "table/table.h"
@@ -48,6 +49,7 @@ struct meshsync_table {
     struct msy_merged_row edited;       /* The siblings of the row that is being written. */
     struct msy_buf stamps;              /* Its new stamps. */
     struct msy_row_sibling last_edited; /* Caches the change of the last row that was edited. */
+    struct msy_origin_change last_origin;
 
     struct msy_arena key_arenas[2]; /* For packing and for reading keys. */
     struct msy_buf packed_key;

@@ -40,9 +40,7 @@ static meshsync_status objects_add(const struct msy_row_write *write,
         status = status == MESHSYNC_OK ? rules->check_put(txn, &intent, error) : status;
     }
     if (status == MESHSYNC_OK) {
-        const uint64_t *kept_ms = write->keeps_expiry && base->exists ? &base->due_ms : NULL;
-        const meshsync_bytes stamps = {table->stamps.data, base->edits ? table->stamps.len : 0};
-        status = msy_row_write_payload(txn, value, stamps, kept_ms, &intent.payload, error);
+        status = msy_row_write_payload_over(write, base, value, &intent, error);
     }
     if (intent.condition == MESHSYNC_IF_ANY && (base->edits || !write->complete)) {
         msy_put_be64(guard, base->last_lsn);
@@ -129,7 +127,9 @@ meshsync_status msy_object_write_again(meshsync_table *table, meshsync_txn *txn,
     }
     /* If an object that keeps its expiry time is gone by now, the new one gets the policy's TTL. */
     txn->due_ms = write.keeps_expiry ? 0 : due_ms;
-    txn->ttl_ms = write.keeps_expiry || due_ms != 0 ? 0 : MESHSYNC_TTL_NONE;
+    txn->ttl_ms = write.keeps_expiry || due_ms != 0 || intent->ttl_origin == MSY_ORIGIN_NOW
+                      ? 0
+                      : MESHSYNC_TTL_NONE;
     msy_arena_reset(&table->write_arena);
     meshsync_status status = msy_txn_type(txn, intent->collection, &type, error);
     if (status == MESHSYNC_OK && updates && stamped.len > 0) {

@@ -39,7 +39,6 @@ static meshsync_status put_rebuild(meshsync_txn *txn, const struct msy_request *
     struct msy_intent intent;
     meshsync_status status = msy_txn_rows_open(txn, &put_hooks, &rows, error);
     txn->has_references = true; /* The copied intents may have some. */
-    txn->work.request.default_ttl = failed->default_ttl;
     for (size_t at = 0; status == MESHSYNC_OK && msy_request_next(failed, &at, &intent);) {
         if (intent.collection.len == 0) {
             status = msy_txn_rows_add_record(txn, &intent, error);

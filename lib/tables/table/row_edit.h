@@ -9,12 +9,13 @@
 struct msy_write_base {
     meshsync_entry entry;
     bool exists;
-    bool pending;           /* True if the transaction has already written the key. */
-    bool edits;             /* True if the write gets stamps. Otherwise it counts as an insert. */
-    bool merged;            /* True if table->edited holds the row. */
-    uint64_t last_lsn;      /* Of the stored leaf, unless `pending` is set. */
-    uint64_t due_ms;        /* The row's expiry time, or 0. */
-    meshsync_bytes payload; /* Of the pending write. */
+    bool pending;            /* True if the transaction has already written the key. */
+    bool edits;              /* True if the write gets stamps. Otherwise it counts as an insert. */
+    bool merged;             /* True if table->edited holds the row. */
+    uint64_t last_lsn;       /* Of the stored leaf, unless `pending` is set. */
+    uint64_t due_ms;         /* The row's expiry time, or 0. */
+    meshsync_bytes payload;  /* Of the pending write. */
+    uint64_t pending_origin; /* Its ttl_origin. */
 };
 
 /* The row to store. */

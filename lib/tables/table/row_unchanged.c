@@ -197,7 +197,8 @@ meshsync_status msy_row_is_unchanged(const struct msy_row_write *write, const st
     *same = !write->typed->rewrite && stored->is_row && !view->hid &&
             (entry->siblings_count <= 1 || view->cell_siblings > 0) && !stored->conflicts &&
             (write->keeps_expiry ||
-             (stored->due_ms == 0 && view->expiry_ms == 0 && !msy_row_write_expires(write)));
+             (stored->due_ms == 0 && view->expiry_ms == 0 && !msy_row_write_expires(write) &&
+              !msy_row_write_lifts_ttl(write, view)));
     const bool may_defer = *same && write->typed->may_defer;
     for (uint32_t i = 0; i < write->count && status == MESHSYNC_OK; i++) {
         const meshsync_cell *cell = &write->cells[i];

@@ -150,19 +150,21 @@ meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
 /* ---- Shared steps ---- */
 
 meshsync_status msy_row_write_payload(meshsync_txn *txn, const meshsync_value *value,
-                                      meshsync_bytes stamps, const uint64_t *kept_ms,
-                                      meshsync_bytes *payload, meshsync_error *error)
+                                      meshsync_bytes stamps, const struct msy_kept_expiry *kept,
+                                      struct msy_intent *intent, meshsync_error *error)
 {
+    meshsync_bytes *payload = &intent->payload;
     msy_buf_reset(&txn->value);
     meshsync_status status =
         stamps.len > 0 ? msy_value_encode_stamped(value->bytes, stamps, &txn->value, error)
                        : msy_txn_encode(txn, value, payload, error);
     *payload = msy_buf_bytes(&txn->value);
-    if (kept_ms != NULL) {
-        txn->work.request.default_ttl &= *kept_ms != 0;
-        txn->due_ms = *kept_ms; /* The transaction has none, or the row would not keep its own. */
-        status = status == MESHSYNC_OK && *kept_ms != 0 ? msy_txn_add_expiry(txn, payload, error)
-                                                        : status;
+    intent->ttl_origin = kept != NULL ? kept->origin : msy_txn_new_origin(txn);
+    if (kept != NULL) { /* The transaction has no expiry time, or the row would not keep its own. */
+        txn->due_ms = kept->due_ms;
+        status = status == MESHSYNC_OK && kept->due_ms != 0
+                     ? msy_txn_add_expiry(txn, payload, error)
+                     : status;
         txn->due_ms = 0;
         return status;
     }
@@ -172,6 +174,23 @@ meshsync_status msy_row_write_payload(meshsync_txn *txn, const meshsync_value *v
             txn->due_ms != 0 || (txn->ttl_ms != 0 && txn->ttl_ms != MESHSYNC_TTL_NONE);
     }
     return status;
+}
+
+meshsync_status msy_row_write_payload_over(const struct msy_row_write *write,
+                                           const struct msy_write_base *base,
+                                           const meshsync_value *value, struct msy_intent *intent,
+                                           meshsync_error *error)
+{
+    const struct msy_buf *buf = &write->table->stamps;
+    const meshsync_bytes stamps = {buf->data, base->edits ? buf->len : 0};
+    const bool keeps = write->keeps_expiry && base->exists;
+    struct msy_kept_expiry kept = {base->due_ms, base->pending_origin};
+    const meshsync_status status = keeps && !base->pending
+                                       ? msy_row_write_keep(write, &write->rows->view, &kept, error)
+                                       : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? msy_row_write_payload(write->txn, value, stamps,
+                                                         keeps ? &kept : NULL, intent, error)
+                                 : status;
 }
 
 /* Finds the place of one of the write's cells in the stored row. */
@@ -259,6 +278,7 @@ meshsync_status msy_row_write_find_base(const struct msy_row_write *write,
     meshsync_status status = msy_txn_rows_find(write->txn, name, write->path, &earlier);
     if (status == MESHSYNC_OK) {
         base->pending = true;
+        base->pending_origin = earlier.ttl_origin;
         base->exists = earlier.type == MSY_INTENT_PUT;
         if (base->exists) {
             /* Adding a layout record may move the request, so the cells need their own copy. */
@@ -518,10 +538,7 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     MSY_ASSERT(record_is_added(table, write->txn, result.layout));
     status = msy_row_encode(result.layout, result.cells, &table->encoded, &value, &inner);
     if (status == MESHSYNC_OK) {
-        const uint64_t *kept_ms = write->keeps_expiry && base.exists ? &base.due_ms : NULL;
-        const meshsync_bytes stamps = {table->stamps.data, base.edits ? table->stamps.len : 0};
-        status =
-            msy_row_write_payload(write->txn, &value, stamps, kept_ms, &intent.payload, &inner);
+        status = msy_row_write_payload_over(write, &base, &value, &intent, &inner);
     }
     if (status == MESHSYNC_OK && intent.condition == MESHSYNC_IF_ANY) {
         status = value_guard(write, &base, &result, &intent);
@@ -556,7 +573,7 @@ meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
     meshsync_bytes body;
     meshsync_value value;
     txn->due_ms = msy_value_decode_timed(intent->payload, &value);
-    txn->ttl_ms = txn->due_ms == 0 ? MESHSYNC_TTL_NONE : 0;
+    txn->ttl_ms = txn->due_ms == 0 && intent->ttl_origin != MSY_ORIGIN_NOW ? MESHSYNC_TTL_NONE : 0;
     if (!msy_path_next(&rest, table->key, &write.key) || !msy_row_open(&value, id, &body)) {
         return msy_fail(error, MESHSYNC_E_INTERNAL, "a pending row is malformed");
     }
@@ -594,10 +611,10 @@ meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
     }
     write.keeps_expiry = !value_was_set(intent, write.count);
     if (write.keeps_expiry) { /* If the row is gone by now, the new one gets the policy's TTL. */
-        int32_t type = 0;
         txn->due_ms = txn->ttl_ms = 0;
-        status = msy_txn_type(txn, intent->collection, &type, error);
     }
+    int32_t type = 0;
+    status = msy_txn_type(txn, intent->collection, &type, error);
     return status == MESHSYNC_OK ? msy_row_write_value(&write, error) : status;
 }
 
@@ -607,7 +624,7 @@ meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
 struct fields_batch {
     const struct msy_row_write *write;
     struct msy_request request;
-    const uint64_t *kept_ms; /* See msy_row_write_payload(). */
+    const struct msy_kept_expiry *kept; /* See msy_row_write_payload(). */
 };
 
 /* Adds a write of the row itself, or of the cell's field. */
@@ -643,8 +660,8 @@ static meshsync_status fields_add(struct fields_batch *batch, enum msy_intent_ty
         value = meshsync_value_int(cell->integer);
         status = as_integer ? status : msy_field_encode(cell, &table->encoded, &value, &inner);
         status = status == MESHSYNC_OK
-                     ? msy_row_write_payload(write->txn, &value, msy_bytes(NULL, 0), batch->kept_ms,
-                                             &intent.payload, &inner)
+                     ? msy_row_write_payload(write->txn, &value, msy_bytes(NULL, 0), batch->kept,
+                                             &intent, &inner)
                      : status;
     }
     status = status == MESHSYNC_OK ? msy_request_add(&batch->request, &intent) : status;
@@ -664,8 +681,10 @@ static meshsync_status fields_collect(struct fields_batch *batch, bool exists,
     const bool was_value = exists && !stored->from_fields;
     const bool forced = write->condition.kind != MESHSYNC_IF_ANY;
     /* If the expiry time changes, all cells are written, so that the whole row expires at once. */
-    const bool all = was_value || (!forced && batch->kept_ms == NULL &&
-                                   (stored->due_ms != 0 || msy_row_write_expires(write)));
+    const bool all =
+        was_value || (!forced && batch->kept == NULL &&
+                      (stored->due_ms != 0 || msy_row_write_expires(write) ||
+                       (exists && msy_row_write_lifts_ttl(write, &txn->snapshot.view))));
     const bool rewrite = write->typed != NULL && write->typed->rewrite;
     bool empty = true;
     meshsync_status status =
@@ -749,8 +768,12 @@ meshsync_status msy_row_write_fields(const struct msy_row_write *write, meshsync
                      ? write_check_new(write, error)
                      : msy_row_fail(&table->stored, NULL, status, NULL, error);
     }
-    const uint64_t due_ms = table->stored.from_fields ? table->stored.due_ms : at.view->expiry_ms;
-    batch.kept_ms = exists && write->keeps_expiry ? &due_ms : NULL;
+    struct msy_kept_expiry kept = {.due_ms = table->stored.from_fields ? table->stored.due_ms
+                                                                       : at.view->expiry_ms};
+    if (status == MESHSYNC_OK && exists && !same && write->keeps_expiry) {
+        batch.kept = &kept;
+        status = msy_row_write_keep(write, at.view, &kept, error);
+    }
     msy_request_init(&batch.request, table->catalog.alloc);
     status = status == MESHSYNC_OK && !same ? fields_collect(&batch, exists, error) : status;
     if (write->typed != NULL) {

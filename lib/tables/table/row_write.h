@@ -55,11 +55,28 @@ struct msy_write_base;
 /* Finds the value that the transaction or the store has at the write's key. */
 meshsync_status msy_row_write_find_base(const struct msy_row_write *write,
                                         struct msy_write_base *base, meshsync_error *error);
-/* Encodes a value and its stamps, if any, as the payload of an intent. It gets the expiry time
- * *kept_ms, where 0 means none, or if that is NULL, the one of the transaction or the policy. */
+
+/* What an update keeps of a row's expiry. */
+struct msy_kept_expiry {
+    uint64_t due_ms; /* 0 for none. */
+    uint64_t origin; /* See msy_intent.ttl_origin. */
+};
+/* Sets kept->origin from the row in `view`, unless it has an expiry time. */
+meshsync_status msy_row_write_keep(const struct msy_row_write *write, const struct msy_view *view,
+                                   struct msy_kept_expiry *kept, meshsync_error *error);
+/* Returns true if the write must never expire, whereas a late TTL would reach the row in `view`.
+ * The write then cannot skip cells that are unchanged. */
+bool msy_row_write_lifts_ttl(const struct msy_row_write *write, const struct msy_view *view);
+/* Encodes a value and its stamps, if any, as the payload of an intent. It expires as `kept` says,
+ * or if that is NULL, as the transaction or the policy does. */
 meshsync_status msy_row_write_payload(meshsync_txn *txn, const meshsync_value *value,
-                                      meshsync_bytes stamps, const uint64_t *kept_ms,
-                                      meshsync_bytes *payload, meshsync_error *error);
+                                      meshsync_bytes stamps, const struct msy_kept_expiry *kept,
+                                      struct msy_intent *intent, meshsync_error *error);
+/* The same for a write that replaces `base`, with the stamps in table->stamps if it edits that. */
+meshsync_status msy_row_write_payload_over(const struct msy_row_write *write,
+                                           const struct msy_write_base *base,
+                                           const meshsync_value *value, struct msy_intent *intent,
+                                           meshsync_error *error);
 
 /* Returns true if the write sets every column of the table. */
 bool msy_row_write_is_whole(const struct msy_row_write *write);

@@ -354,6 +354,25 @@ static void overwrite_with_ttl(struct kit *kit, uint32_t round)
     msy_request_fini(&request);
 }
 
+static void overwrite_with_origins(struct kit *kit, uint32_t round)
+{
+    const uint64_t origins[] = {MSY_ORIGIN_NOW, MSY_ORIGIN_NEVER, 1 + round};
+    struct msy_request request;
+    struct msy_replica_event event = {
+        .type = MSY_REPLICA_COMMIT, .space = kit->space, .request = &request};
+    msy_request_init(&request, &kit->alloc);
+    for (size_t i = 0; i < 3; i++) {
+        const struct msy_intent intent = {.type = MSY_INTENT_PUT,
+                                          .collection = msy_key_name("r"),
+                                          .path = msy_bytes("a\0\1", 3),
+                                          .payload = msy_bytes("\1", 1),
+                                          .ttl_origin = origins[i]};
+        assert_int_equal(msy_request_add(&request, &intent), MESHSYNC_OK);
+    }
+    assert_int_equal(kit_step(kit, &event).status, MESHSYNC_OK);
+    msy_request_fini(&request);
+}
+
 static void delete_many_keys(struct kit *kit, uint32_t round)
 {
     write_large(kit, MSY_INTENT_PUT, "r", "", round);
@@ -370,7 +389,7 @@ static void test_no_residue(void **state)
 {
     static void (*const loads[])(struct kit *, uint32_t) = {
         overwrite,          delete_new_key,   remove_new_element, clear_new_map,
-        overwrite_with_ttl, delete_many_keys, clear_large_map};
+        overwrite_with_ttl, delete_many_keys, clear_large_map,    overwrite_with_origins};
     (void)state;
     for (size_t load = 0; load < sizeof loads / sizeof loads[0]; load++) {
         struct kit kit;
