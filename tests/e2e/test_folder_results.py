@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""'folder sync', 'clone' and 'tag' succeed only if nothing is missing, and refuse nothing else."""
+"""Syncs, clones, tags and archives succeed only if nothing is missing, and refuse nothing else."""
 
 import mmap
 import os
@@ -10,7 +10,7 @@ from contextlib import closing
 from pathlib import Path
 
 import support
-from sharers import Machine
+from sharers import Machine, first_line
 from test_deltas import do
 from test_folder_retention import holding, write
 
@@ -55,6 +55,76 @@ def programs(checks: support.Checks, place: support.Place) -> None:
                  "only a file that exists is in place")
     b.write("data/log", "mine")
     checks.equal(b.run("folder", "sync", "data").code, 1, "a reader has edited a file")
+
+
+def archives(machine: Machine, space: str) -> list[support.Answer]:
+    return [machine.run(*words, machine.home / os.urandom(8).hex())
+            for words in (["backup"], ["bundle", "create", space])]
+
+
+def local_only(checks: support.Checks, place: support.Place) -> None:
+    """Files that a receive-only folder cannot send, because of its role or of its option."""
+    a, reader, writer = (Machine(place, name) for name in ("a", "reader", "writer"))
+    a.write("data/model", os.urandom(5000))
+    ticket = a.serve("data")[1]
+    checks.that("--ignore" not in a.must("folder", "add", "data", "data").out, "none was given")
+    for b in reader, writer:
+        b.must("clone", ticket if b is reader else a.share("data", "--write"))
+        add = "folder", "add", "data", "data"
+        if b is writer:
+            b.must(*add, "--receive-only")
+        os.mkfifo(b.home / "data/pipe")
+        checks.equal([done.code for done in archives(b, "data")], [0, 0], "a pipe has no data")
+        b.write("data/cache/mine", os.urandom(5000))
+        for done in archives(b, "data"):
+            checks.that(done.code == 6 and "cache/mine" in done.err and "--ignore" in done.err,
+                        "an archive names an added file", done)
+        checks.that("1 file included" in b.must("backup", "partial", "--anyway").out,
+                    "the file is not counted")
+        follower = b.start("clone", ticket, "--follow")
+        first_line(follower)
+        b.must("folder", "sync", "data")
+        wait = "folder", "sync", "data", "--peers", "1"
+        done = b.run(*wait)
+        checks.that(done.code == 1 and "cache/mine" in done.err, "so does a wait for peers", done)
+        checks.equal(b.must(*add, "--ignore", "cache/").err, "", "no pattern is replaced")
+        checks.that("earlier --ignore" in b.must(*add).out, "this one was given")
+        b.write("data/meshnode-data/x", "is still ignored")
+        b.must(*wait)
+        checks.equal([done.code for done in archives(b, "data")], [0, 0], "ignored files")
+        follower.stop()
+        with open(b.home / "data/log", "wb", 0) as log:
+            log.write(b"line\n")
+            done = b.run("backup", "open")
+            checks.that(done.code == 6 and "log (receive-only" in done.err, "an open file", done)
+        (b.home / "data/log").unlink()
+        b.write("data/model", "edited")
+        for done in archives(b, "data"):
+            checks.that(done.code == 6 and "data/model" in done.err, "an edited file", done)
+        files = b.tree("data")
+        b.must(*(("folder", "remove", "data") if b is writer else
+                 ("space", "leave", "data", "--erase", "--force")))
+        checks.equal(b.tree("data"), files, "the files outlast their folder")
+
+
+def edited_clones(checks: support.Checks, place: support.Place) -> None:
+    a, b = Machine(place, "a"), Machine(place, "b")
+    a.write("t.csv", "id,x\n1,1\n")
+    a.write("one.bin", os.urandom(5000))
+    table = a.serve("t.csv", "--key", "id", "--write")[1]
+    b.must("clone", table)
+    b.must("clone", a.share("one.bin"))
+    (b.home / "t.csv").touch()
+    checks.equal([done.code for done in archives(b, "t")], [0, 0], "no file is edited")
+    b.write("t.csv", "id,x\n1,2\n")
+    for done in archives(b, "t"):
+        checks.that(done.code == 6 and "t.csv" in done.err, "an unsent edit of a table", done)
+    b.must("clone", table)
+    checks.equal([done.code for done in archives(b, "t")], [0, 0], "the edit is sent")
+    b.write("one.bin", "mine")
+    checks.equal([done.code for done in archives(b, "t")], [6, 0], "a file of another space")
+    (b.home / "one.bin").rename(b.home / "mine.bin")
+    b.must("backup", "whole")
 
 
 def peers(checks: support.Checks, place: support.Place) -> None:
@@ -173,7 +243,7 @@ def test(checks: support.Checks) -> None:
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(run, sys.argv[1:] or ["mapped_file", "programs", "peers", "absent_holder",
-                                            "secured_first"]))
+                                            "secured_first", "local_only", "edited_clones"]))
 
 
 if __name__ == "__main__":

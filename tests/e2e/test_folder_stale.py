@@ -554,12 +554,50 @@ def restored_alone(lab: Lab) -> None:
     lab.a.stop()
     lab.b.stop()
     shutil.rmtree(lab.there)
+    write(lab.there / "unknown", "new")
     lab.lose_node("restore")
     answer = lab.b.run("folder", "sync", "s")
     lab.checks.that(answer.code == 3 and "--assume" in answer.err, "the remedy is named", answer)
+    (lab.there / "unknown").unlink()
+    do(lab.b, "folder", "sync", "s")
+    lab.equal(tree(lab.there), tree(lab.here), "an empty directory gets the files without a peer")
+    write(lab.there / "later", "new")
+    answer = lab.b.run("folder", "sync", "s")
+    lab.checks.that(answer.code == 1 and "caught-up" in answer.err, "a change waits", answer)
     do(lab.b, "space", "caught-up", "s", "--assume")
     do(lab.b, "folder", "sync", "s")
-    lab.equal(tree(lab.there), tree(lab.here), "the files return without a peer")
+    do(lab.b, "get", "s", "f", "later")
+
+
+def refilled(lab: Lab) -> None:
+    """The lost history reaches a directory that a backup has filled, and the work there."""
+    write(lab.here / "dropped", "old")
+    lab.begin()
+    do(lab.b, "backup", lab.backup)
+    lab.b.stop()
+    write(lab.here / "interim", "1")
+    do(lab.a, "folder", "sync", "s")
+    (lab.here / "interim").rename(lab.old / "interim")
+    (lab.here / ".meshignore").write_text("private\n")
+    lab.move_on(False)
+    shutil.rmtree(lab.there)
+    lab.lose_node("restore")
+    do(lab.b, "folder", "sync", "s")
+    lab.equal(len(tree(lab.there)), 5, "the files of the backup")
+    before = do(lab.b, "scan", "s", "f").out
+    for name in "offline", "private":
+        write(lab.there / name, "new")
+    (lab.there / "dropped").unlink()
+    shutil.copy(lab.old / "interim", lab.there)
+    lab.equal(lab.b.run("folder", "sync", "s").code, 1, "local changes are not synced")
+    lab.equal(do(lab.b, "scan", "s", "f").out, before, "nothing is committed")
+    lab.b.start(peers=[lab.a.address()])
+    assert support.until(lambda: lab.b.run("space", "caught-up", "s").code == 0, 60)
+    files = {"offline": "new", ".meshignore": "private"}
+    lab.expect("nothing returns or leaks", "interim", **files)
+    lab.equal(tree(lab.there), {**CURRENT, **files, "private": "new", "interim": "1"}, "the result")
+    lab.expect_no_trace()
+    lab.equal(lab.b.run("get", "s", "f", "private").code, 1, "the later patterns apply")
 
 
 def dropped(lab: Lab) -> None:
@@ -646,7 +684,8 @@ CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
                               outdated_peer, renamed_while_open, dropped, name_used_again,
                               copied_before_first_pass, open_during_erasure,
-                              takeover_with_restart, restored_with_marker_file, restored_alone)),
+                              takeover_with_restart, restored_with_marker_file, restored_alone,
+                              refilled)),
     *((kept_holds, (sample,)) for sample in (1, 2, 3)),
     *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
 

@@ -32,7 +32,7 @@ MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_form
                       "fs/identity.h", "fs/range_lock.h", "node/git_ignore.h", "folder/installed.h",
                       "api/backup.h", "archive/backup_place.h", "store/earlier_readers.h",
                       "table/row_batch.h", "table/column_event.h", "table/column_traits.h",
-                      "table/load_base.h", "table/retype.h")
+                      "table/load_base.h", "table/retype.h", "folder/folder.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own. The
 # folders are listed from the bottom up, and none may call a function of a later one.
@@ -110,7 +110,8 @@ MAY_INCLUDE = {
                *STATE, "system", "node", "ipc", "api", "content/content.h", "store/resident.h",
                "content_store/content_store.h", "files/files.h", "files/ignore.h", "fs",
                "log/compact_collections.h", "state/erasure_list.h",
-               "state/key_history.h", "files/holders_poll.h", "files/tag_risks.h"),
+               "state/key_history.h", "files/holders_poll.h", "files/tag_risks.h",
+               "files/wait_installed.h", "log/history_gap.h"),
     "sharer": ("base", "system", "node", "api", "files/shared_file.h", "folder/conclude.h",
                "folder/secrets.h"),
     "workcopy": ("storage", "bucket/bucket.h", "archive/working_files.h",

@@ -130,7 +130,8 @@ def test_a_read_only_node_cannot_vouch_for_its_folder(tmp_path):
         with pytest.raises(ms.ReadOnly):
             node.space("edited").tag("v1")
         node.space("edited").create_bundle(tmp_path / "changes", content=False)
-        node.space("mirror").create_bundle(tmp_path / "nothing-to-commit")
+        with pytest.raises(ms.WrongState, match="usable.*mirror.*open the node for writing"):
+            node.space("mirror").create_bundle(tmp_path / "may-have-local-files")
     with ms.open(tmp_path / "node", network=False) as node:
         assert node.space("edited").create_bundle(tmp_path / "whole").files == 1
 

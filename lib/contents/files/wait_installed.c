@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Waits until other devices have a version in their directories. The questions are queries for a
  * change, so that hubs of release 0.5 pass them on. */
-#include <meshsync/folder.h>
+#include "files/wait_installed.h"
 
 #include "files/api_call.h"
 #include "files/spaces.h"
@@ -145,8 +145,9 @@ static meshsync_status installed_run(struct msy_content_call *call, const char *
     return status;
 }
 
-meshsync_status meshsync_folder_wait(meshsync_space *space, const char *collection, uint32_t k,
-                                     const meshsync_content_options *options, meshsync_error *error)
+meshsync_status msy_files_wait_installed(meshsync_space *space, const char *collection, uint32_t k,
+                                         const meshsync_content_options *options,
+                                         meshsync_error *error)
 {
     struct msy_content_call call;
     meshsync_token token;

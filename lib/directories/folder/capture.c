@@ -14,6 +14,9 @@ enum {
     CAPTURE_REST_MS = 500       /* Time to write the tag before the folder commits again. */
 };
 
+/* Closing or approving the file would not help. It is short, to fit beside a path in an error. */
+#define CAPTURE_RECEIVE_ONLY_TEXT "receive-only: move it, or use 'folder add --ignore'"
+
 /* Returns why the tag lacks the file of a problem, or NULL if the problem is of another kind. */
 static const char *capture_reason(struct msy_folder *folder, const struct msy_folder_record *record)
 {
@@ -44,6 +47,11 @@ static bool capture_is_for_archive(const struct msy_tag_risks *risks)
     return risks != NULL && risks->is_for_archive;
 }
 
+bool msy_folder_answers_for_files(bool may_write, const struct msy_tag_risks *risks)
+{
+    return may_write || capture_is_for_archive(risks);
+}
+
 /* An archive misses nothing of an open file that is empty, such as a lock, or that was committed
  * while idle and has not changed since, such as a silent log. */
 static bool capture_has_all(struct msy_folder *folder, const struct msy_folder_record *record)
@@ -66,7 +74,8 @@ static meshsync_status capture_list(struct msy_folder *folder, struct msy_tag_ri
             const char *reason = capture_reason(folder, &record);
             if (reason != NULL &&
                 !(capture_is_for_archive(risks) && capture_has_all(folder, &record))) {
-                msy_tag_risks_add(risks, folder->collection, record.path, reason);
+                msy_tag_risks_add(risks, folder->collection, record.path,
+                                  folder->may_write ? reason : CAPTURE_RECEIVE_ONLY_TEXT);
             }
         }
         folder->state = state;
@@ -93,7 +102,8 @@ meshsync_status msy_folder_capture(struct msy_folder *folder, struct msy_folder_
         status = msy_folder_drain(folder, entry);
     }
     *capture = (struct msy_folder_capture){.rest_ms = msy_clock_mono_ms() + CAPTURE_REST_MS};
-    if (status == MESHSYNC_OK && folder->may_write && folder->progress.totals.problems > 0) {
+    const bool answers = msy_folder_answers_for_files(folder->may_write, risks);
+    if (status == MESHSYNC_OK && answers && folder->progress.totals.problems > 0) {
         status = capture_list(folder, risks);
     }
     if (folder->may_write && folder->saved.totals.held > 0 && !capture_is_for_archive(risks)) {
@@ -101,7 +111,7 @@ meshsync_status msy_folder_capture(struct msy_folder *folder, struct msy_folder_
                           "deletions are held: approve or restore them, and tag again");
     }
     /* A restored node has no directory until the folder is added again. */
-    if (folder->may_write && (status != MESHSYNC_OK || folder->lacks_ignore) &&
+    if (answers && (status != MESHSYNC_OK || (folder->may_write && folder->lacks_ignore)) &&
         !(capture_is_for_archive(risks) && folder->is_restored)) {
         msy_tag_risks_add(risks, folder->collection, "",
                           "the folder commits no new files now: see its status");

@@ -34,7 +34,7 @@ struct msy_folder_progress {
     uint64_t serial;     /* The value of `next_slot` that .meshsync/serial has at least. */
     uint64_t merge_ms;   /* The Unix time at which the merge began, or 0 after its end. */
     uint64_t copy_ms;    /* In a merge, files that were written after this Unix time are new. */
-    uint64_t gap_ms;     /* Identifies the last loss of history that has voided the records. */
+    uint64_t gap_ms;     /* Identifies the last loss of history after which the records began. */
     uint64_t dated_ms;   /* The last merge's `copy_ms`, for the files that it ignored. */
     uint64_t private_ms; /* The Unix time at which the marks were found to be lost, or 0. */
     /* Where the marker was last seen (folder/rebuild.c), or 0. */
@@ -131,8 +131,9 @@ struct msy_folder {
     bool has_foreign_ignore; /* The next change of the patterns is not the user's. */
     bool has_marks;          /* See folder/private.h. */
     bool is_recovered, may_write, may_delete, is_erasing;
-    bool is_revoked;     /* This device is no longer a member. */
-    bool is_refilling;   /* The user is restoring a directory that has lost its marker. */
+    bool is_revoked;   /* This device is no longer a member. */
+    bool is_behind;    /* It only installs files, until the node has caught up (folder/refill.h). */
+    bool is_refilling; /* The user is restoring a directory that has lost its marker. */
     bool has_leftovers;  /* In .meshsync/new. */
     bool has_removed;    /* A name may have become free. */
     bool has_shared;     /* The content store has updates on which the rows depend. */

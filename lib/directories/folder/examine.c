@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "folder/database.h"
 #include "folder/erased_edits.h"
@@ -260,6 +259,8 @@ static void examine_local_change(struct examine *at)
 {
     if (!msy_file_path_is_valid(msy_key_name(at->record->path))) {
         examine_problem(at, "the path is too long: shorten it", false);
+    } else if (at->folder->may_write && at->folder->is_behind) {
+        examine_problem(at, MSY_UNSENT_BEHIND_TEXT, false);
     } else if (at->folder->may_write) {
         if (at->folder->lacks_ignore == NULL || at->record->copies_count > 0 ||
             msy_patterns_is_source(at->folder, at->record->path)) {
@@ -267,7 +268,8 @@ static void examine_local_change(struct examine *at)
         }
     } else if (at->facts->versions_count > 0 ||
                at->facts->files[0].now.kind != MSY_CONTENT_DIRECTORY) {
-        examine_problem(at, "changed in a receive-only folder: move or delete the file", false);
+        examine_problem(at, MSY_UNSENT_RECEIVE_ONLY_TEXT, false);
+        msy_unsent_unshare(at->folder, at->entry);
     }
 }
 

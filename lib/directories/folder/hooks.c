@@ -147,7 +147,8 @@ static meshsync_status hooks_commit_job(struct msy_folders *folders, void *user,
         }
         folder->scan_ms = 0;
         const meshsync_status drained =
-            commit->risks != NULL && !folder->receive_only
+            commit->risks != NULL &&
+                    msy_folder_answers_for_files(!folder->receive_only, commit->risks)
                 ? msy_folder_capture(folder, &folders->entry, commit->risks)
                 : msy_folder_drain(folder, &folders->entry);
         if (drained != MESHSYNC_OK && folder->state == MESHSYNC_FOLDER_FAILED &&
@@ -170,7 +171,7 @@ static meshsync_status hooks_add_unscanned(meshsync_space *space, meshsync_bytes
         return MESHSYNC_E_NO_MEMORY;
     }
     msy_folder_decode_settings(folder, settings);
-    if (!folder->receive_only) {
+    if (msy_folder_answers_for_files(!folder->receive_only, risks)) {
         msy_tag_risks_add(risks, folder->collection, "",
                           space->node->read_only
                               ? "a read-only node cannot scan it: open the node for writing"
@@ -180,8 +181,7 @@ static meshsync_status hooks_add_unscanned(meshsync_space *space, meshsync_bytes
     return MESHSYNC_OK;
 }
 
-/* Only an owner loads the folders, so this reads the copy of their settings in the content store. A
- * device that may not write has nothing to commit. */
+/* Only an owner loads the folders, so this reads their settings from the content store. */
 static meshsync_status hooks_list_unscanned(meshsync_space *space, struct msy_tag_risks *risks,
                                             meshsync_error *error)
 {
@@ -198,7 +198,8 @@ static meshsync_status hooks_list_unscanned(meshsync_space *space, struct msy_ta
     status = status == MESHSYNC_OK ? msy_files_store(space, false, &store, NULL) : status;
     msy_buf_init(&key, &node->alloc, MSY_CSTORE_KEY_BYTES_MAX);
     msy_buf_init(&value, &node->alloc, MESHSYNC_VALUE_BYTES_MAX);
-    while (status == MESHSYNC_OK && (access.actions & MESHSYNC_ACTION_WRITE) != 0 &&
+    while (status == MESHSYNC_OK &&
+           msy_folder_answers_for_files((access.actions & MESHSYNC_ACTION_WRITE) != 0, risks) &&
            (status = msy_cstore_row_next(store, msy_key_name(MSY_FILES_FOLDER_ROWS "/"), &key,
                                          &value)) == MESHSYNC_OK) {
         status = hooks_add_unscanned(space, msy_buf_bytes(&value), risks);

@@ -245,7 +245,8 @@ static enum msy_observed live_capture(struct msy_folder *folder, struct msy_obse
         if (!live_is_open(folder, seen) && !(is_log && live_age_ms(&last) < LIVE_QUIET_MS)) {
             const enum msy_observed result = msy_folder_ingest(folder, seen);
             if (result == MSY_SEEN_PROBLEM ||
-                (result == MSY_SEEN_PRESENT && msy_live_secure(folder, found))) {
+                (result == MSY_SEEN_PRESENT &&
+                 (!folder->may_write || msy_live_secure(folder, found)))) {
                 return result;
             }
         }

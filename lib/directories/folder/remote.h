@@ -4,6 +4,7 @@
 #define MSY_FOLDER_REMOTE_H
 
 #include "folder/commands.h"
+#include "folder/folder.h"
 #include "folder/registry.h"
 #include "ipc/protocol.h"
 
@@ -46,8 +47,5 @@ meshsync_status msy_folder_list_from(meshsync_space *space, const char *collecti
 meshsync_status msy_folder_run_command(meshsync_space *space, const char *collection,
                                        enum msy_folder_command command, const char *pattern,
                                        uint64_t *count, meshsync_error *error);
-/* Copies the option `ignore` to `text`, which has MSY_IGNORE_BYTES_MAX + 1 bytes. */
-meshsync_status msy_folder_copy_patterns(meshsync_space *space, const char *collection, char *text,
-                                         meshsync_error *error);
 
 #endif

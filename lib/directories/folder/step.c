@@ -22,6 +22,7 @@
 #include "folder/patterns.h"
 #include "folder/read_ahead.h"
 #include "folder/rebuild.h"
+#include "folder/refill.h"
 #include "folder/serial.h"
 #include "folder/stage.h"
 #include "folder/stale.h"
@@ -192,17 +193,21 @@ static bool step_check_space(struct msy_folder *folder)
         return step_pause(folder, MESHSYNC_FOLDER_WAITING, STEP_UNMARKED_TEXT);
     }
     const char *behind = is_unreconciled ? STEP_FIRST_SYNC_TEXT : step_why_behind(folder, &state);
-    if (behind != NULL) {
+    if (behind != NULL && (is_unreconciled || !msy_refill_is_allowed(folder, &state))) {
         return step_pause(folder, MESHSYNC_FOLDER_WAITING, behind);
     }
     const bool may_write = !folder->receive_only && (access.actions & MESHSYNC_ACTION_WRITE) != 0;
-    folder->scan_ms = may_write == folder->may_write ? folder->scan_ms : 0;
+    const bool is_behind = behind != NULL;
+    folder->scan_ms =
+        may_write == folder->may_write && is_behind == folder->is_behind ? folder->scan_ms : 0;
+    folder->is_behind = is_behind;
     folder->may_write = may_write;
     folder->is_revoked = !access.member && access.decision_lsn != 0;
     folder->may_delete = may_write && (access.actions & MESHSYNC_ACTION_DELETE) != 0;
-    if (folder->progress.awaits_peer || (folder->progress.needs_setup && may_write)) {
+    const bool sets_up = folder->progress.needs_setup && may_write && !is_behind;
+    if (folder->progress.awaits_peer || sets_up) {
         folder->progress.awaits_peer = false;
-        if (folder->progress.needs_setup && may_write) {
+        if (sets_up) {
             msy_folder_set_up(folder);
         }
         msy_folder_put_settings(folder);
@@ -504,7 +509,8 @@ static void step_end_merge(struct msy_folder *folder)
         progress->ignore_crc = folder->ignore_crc;
         msy_folder_put_settings(folder);
     }
-    if (progress->merge_ms != 0 && msy_clock_mono_ms() >= folder->copying_ms &&
+    if (progress->merge_ms != 0 && !folder->is_behind &&
+        msy_clock_mono_ms() >= folder->copying_ms &&
         (is_settled || msy_clock_unix_ms() > progress->merge_ms + MSY_FOLDER_COPYING_MS)) {
         /* Erased files may have arrived in .meshsync/old since the merge began. */
         progress->erasure = folder->copying_ms != 0 ? 0 : progress->erasure;

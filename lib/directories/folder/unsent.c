@@ -144,3 +144,14 @@ bool msy_unsent_keep(struct msy_folder *folder, struct msy_folder_entry *entry)
     }
     return has_kept;
 }
+
+void msy_unsent_unshare(struct msy_folder *folder, const struct msy_folder_entry *entry)
+{
+    for (int32_t i = 0; i < entry->facts.files_count; i++) {
+        const struct msy_folder_file *file = &entry->facts.files[i];
+        if (file->verdict == MSY_FILE_PUT &&
+            !msy_folder_content_info(folder, &file->now.root).is_used) {
+            msy_folder_unshare(folder, &entry->found[i], file->local);
+        }
+    }
+}

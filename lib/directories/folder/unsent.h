@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The files that this device committed without the right to do so, as it learned only later. */
+/* The files that this device may not send, even if it learned that after their commit. */
 #ifndef MSY_FOLDER_UNSENT_H
 #define MSY_FOLDER_UNSENT_H
 
@@ -12,5 +12,14 @@
  * copy, and reverses that if the commit takes effect again. Returns true if there was one. The key
  * is then queued to be examined again. */
 bool msy_unsent_keep(struct msy_folder *folder, struct msy_folder_entry *entry);
+
+#define MSY_UNSENT_BEHIND_TEXT                                                                     \
+    "not committed until the restored node has caught up: see 'meshnode space caught-up'"
+#define MSY_UNSENT_RECEIVE_ONLY_TEXT                                                               \
+    "changed in a receive-only folder: move or delete the file, or use 'meshnode folder add "      \
+    "--ignore'"
+/* Withdraws a file of a receive-only folder from the content store, where hashing has registered
+ * it. A backup would otherwise count bytes that no key leads to. */
+void msy_unsent_unshare(struct msy_folder *folder, const struct msy_folder_entry *entry);
 
 #endif

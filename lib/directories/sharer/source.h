@@ -66,4 +66,11 @@ meshsync_status msy_source_store(const struct msy_source *source,
                                  const struct msy_shared_file *file,
                                  const meshsync_content_options *options);
 
+/* The start of the local record that 'meshnode clone' keeps under the hash of its file's path. */
+#define MSY_CLONE_RECORD_COLLECTION "clone"
+struct msy_clone_record {
+    uint8_t space[MESHSYNC_SPACE_ID_BYTES];
+    uint8_t file[32], other[32]; /* The file has one of these hashes, unless it was edited. */
+};
+
 #endif

@@ -15,6 +15,7 @@
 #include "node/services.h"
 #include "node/sharer_hooks.h"
 #include "sharer/answer.h"
+#include "sharer/clones.h"
 #include "sharer/manifest.h"
 #include "system/clock.h"
 #include "system/file_writers.h"
@@ -560,4 +561,5 @@ const struct msy_service msy_sharer_service = {.opening = {[MSY_SERVICE_INIT] = 
                                                          [MSY_SERVICE_FINI] = sharer_fini}};
 
 const struct msy_sharer_hooks msy_sharer_hooks = {.connected = sharer_connected,
-                                                  .commit_file = sharer_commit_file};
+                                                  .commit_file = sharer_commit_file,
+                                                  .edited_clones = msy_clones_list_edited};

@@ -10,6 +10,7 @@
 #include "files/references.h"
 #include "files/tag_risks.h"
 #include "files/worker.h"
+#include "node/sharer_hooks.h"
 #include "wire/content_codec.h"
 
 enum { ARCHIVE_FRAME_BYTES = 1 << 20 }; /* A frame ends once its records cover this much. */
@@ -78,6 +79,13 @@ static void archive_add_gap(struct msy_files_archive *archive, const meshsync_sp
     }
 }
 
+static void archive_note_clone(void *risks, const char *collection, const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    msy_tag_risks_add(risks, collection, slash != NULL ? slash + 1 : path,
+                      "an edited clone: repeat 'meshnode clone', or move it");
+}
+
 meshsync_status msy_files_archive_capture(struct msy_files_archive *archive, meshsync_space *space)
 {
     struct msy_tag_risks *risks = msy_new(&archive->node->alloc, sizeof *risks);
@@ -86,7 +94,10 @@ meshsync_status msy_files_archive_capture(struct msy_files_archive *archive, mes
         return MESHSYNC_E_NO_MEMORY;
     }
     risks->is_for_archive = true;
-    const meshsync_status status = msy_files_capture(space, risks, &failure);
+    meshsync_status status = msy_files_capture(space, risks, &failure);
+    if (status == MESHSYNC_OK && !space->local) {
+        status = msy_sharer_hooks.edited_clones(space->handle, archive_note_clone, risks, &failure);
+    }
     if (status != MESHSYNC_OK) {
         msy_tag_risks_add(risks, "*", "*", failure.message);
     }

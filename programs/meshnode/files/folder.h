@@ -16,6 +16,10 @@ struct folders {
  * It is an error if either is given and no folder matches. */
 int folders_select(struct cli_context *ctx, const char *space, const char *directory,
                    struct folders *folders);
+/* Compares paths that need not exist, since a folder's disk may be missing. */
+bool folder_is_at(const meshsync_folder_info *info, const char *directory);
+/* Prints the collection and the directory as JSON. */
+int folder_print_identity(struct cli_context *ctx, const meshsync_folder_info *info);
 /* Warns if a folder is empty while another collection holds files. The usual cause is that
  * the directory has a different name on each node. */
 void folder_warn_of_name(struct cli_context *ctx, const char *collection);

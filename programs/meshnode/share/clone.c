@@ -361,7 +361,7 @@ static int clone_add_folder(struct clone *clone)
     }
     const meshsync_folder_options options = {
         .size = sizeof options,
-        .ignore = resumes ? NULL : SHARING_NODE_NAME "/\n",
+        .ignore = resumes ? NULL : SHARING_IGNORE_LINE,
         .work_dir = cli_text(&ctx->args, CLI_OPT_WORK_DIR),
         .marker_file = 1,
         .all_links = links != NULL && strcmp(links, "all") == 0,

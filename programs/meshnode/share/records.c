@@ -20,6 +20,11 @@
 enum { MANIFEST_BYTES_MAX = 512 * 1024 }; /* Holds the longest omitted paths, all escaped. */
 enum { RECORD_ALIAS_BYTES = 2 * PATH_MAX + 64 };
 
+/* The library reads these members for backups. */
+_Static_assert(offsetof(struct file_record, file) == offsetof(struct msy_clone_record, file) &&
+                   offsetof(struct file_record, other) == offsetof(struct msy_clone_record, other),
+               "one layout");
+
 void sharing_name(const char *path, bool with_extension, char name[SHARING_NAME_BYTES])
 {
     const char *slash = strrchr(path, '/');

@@ -197,13 +197,13 @@ static int share_folder(struct sharing *sharing)
     if (sharing->is_new) {
         folder_hide_marker(ctx, sharing->path);
     }
-    const meshsync_folder_options options = {
-        .size = sizeof options,
-        .ignore = sharing->is_new ? SHARING_NODE_NAME "/\n" : NULL,
-        .work_dir = cli_text(&ctx->args, CLI_OPT_WORK_DIR),
-        .marker_file = 1,
-        .copy_links = cli_given(&ctx->args, CLI_OPT_COPY_LINKS),
-        .rebuilt = 1};
+    const meshsync_folder_options options = {.size = sizeof options,
+                                             .ignore = sharing->is_new ? SHARING_IGNORE_LINE : NULL,
+                                             .work_dir = cli_text(&ctx->args, CLI_OPT_WORK_DIR),
+                                             .marker_file = 1,
+                                             .copy_links =
+                                                 cli_given(&ctx->args, CLI_OPT_COPY_LINKS),
+                                             .rebuilt = 1};
     int code =
         sharing_check(sharing, meshsync_folder_add(ctx->space, manifest->collection, sharing->path,
                                                    &options, &sharing->error));

@@ -69,6 +69,7 @@
 #define SHARING_MANIFEST MSY_SHARE_MANIFEST
 /* The name of the default data directory, which is ignored at any depth of a folder. */
 #define SHARING_NODE_NAME "meshnode-data"
+#define SHARING_IGNORE_LINE SHARING_NODE_NAME "/\n"
 
 enum {
     SHARING_CONNECT_MS = 8000, /* Allows for three lost SYN packets. */
