@@ -6,6 +6,7 @@ reservation, a share's files, a sink's pending reset, a large dead letter, and t
 delivered files. Release 0.5 wrote the parts that are named after it. With --keep, this build writes
 them into tests/vectors instead. The receipts have their own archive, and --keep-receipts.
 So do a bundle's receipt and the record of writes that precede a TTL, with --keep-courier.
+So do the exceptions to that record, with --keep-origins.
 
 Some records hold absolute paths, so the test mounts a directory of its own at a fixed path. Its
 clock starts a year after the archive's date.
@@ -35,6 +36,7 @@ from test_restore import accepted
 KEPT = Path(releases.ROOT, "tests/vectors/defaults-0.6.tar.xz")
 RECEIPTS = Path(releases.ROOT, "tests/vectors/file-receipts-1.txz")
 COURIER = Path(releases.ROOT, "tests/vectors/courier-1.txz")
+ORIGINS = Path(releases.ROOT, "tests/vectors/origins-1.txz")
 TOP = Path("/var/local")
 MESSAGE = "".join(f"{block:04}" * 1000 for block in range(75))  # 0.5 kept 64 KiB of a message.
 
@@ -347,6 +349,28 @@ def check_courier(checks: Checks, place: Place) -> None:
     early.stop()
 
 
+def write_origins(place: Place) -> None:
+    """A device has yet to get the TTL, which must spare its last value."""
+    hub, device = node_in(place, "ruler"), node_in(place, "mixed")
+    hub.must("space", "create", "s")
+    hub.must("collection", "s", "c", "--type", "register", "--ttl", "1s")
+    device.must("space", "join", invite(hub))
+    device.must("collection", "s", "c", "--type", "register")
+    device.must("put", "s", "c", "early", "2")
+    device.must("put", "s", "c", "stays", "1", "--ttl", "off")
+    carry(device, hub)
+    hub.must("bundle", "create", "s", TOP / "policy.bundle")
+    shutil.rmtree(hub.folder)
+
+
+def check_origins(checks: Checks, place: Place) -> None:
+    device = node_in(place, "mixed")
+    device.must("bundle", "apply", TOP / "policy.bundle")
+    device.start()
+    checks.that(wait(lambda: device.values("c") == {"stays": "1"}), "only the early value expires")
+    device.stop()
+
+
 def keep(kept: Path, *writers: Callable[[Place], None]) -> None:
     with Place("defaults") as place:
         for write in writers:
@@ -358,7 +382,7 @@ def keep(kept: Path, *writers: Callable[[Place], None]) -> None:
 
 
 def test(checks: Checks) -> None:
-    for kept in KEPT, RECEIPTS, COURIER:
+    for kept in KEPT, RECEIPTS, COURIER, ORIGINS:
         subprocess.run(["tar", "-xpof", kept, "-C", TOP], check=True)
     with Place("defaults") as place, mock.patch.dict(os.environ, clock_of(KEPT, 1)):
         for check in (check_tokens, check_tickets, check_erasures, check_folder, check_reservation,
@@ -368,6 +392,8 @@ def test(checks: Checks) -> None:
         check_receipts(checks, place)
     with Place("courier") as place, mock.patch.dict(os.environ, clock_of(COURIER, 0)):
         check_courier(checks, place)
+    with Place("origins") as place, mock.patch.dict(os.environ, clock_of(ORIGINS, 0)):
+        check_origins(checks, place)
 
 
 def enter_own_mount() -> None:
@@ -390,5 +416,7 @@ if __name__ == "__main__":
         keep(RECEIPTS, write_receipts)
     elif sys.argv[1:] == ["--keep-courier"]:
         keep(COURIER, write_courier)
+    elif sys.argv[1:] == ["--keep-origins"]:
+        keep(ORIGINS, write_origins)
     else:
         main(test)
