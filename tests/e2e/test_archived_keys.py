@@ -8,18 +8,22 @@ import ctypes
 import gzip
 import io
 import lzma
+import pickle
 import random
+import sqlite3
 import subprocess
 import tarfile
 import tempfile
+import zipapp
 import zipfile
 import zlib
 from collections.abc import Callable
 from compression import zstd
+from contextlib import closing
 from pathlib import Path
 
-from support import ROOT, Checks, Place, main
-from test_publishing import LISTEN, keys_of, refuses
+from support import MESHNODE, ROOT, Checks, Place, main
+from test_publishing import LISTEN, keys_of, refuses, spaces
 from working_copies import User, noise
 
 Files = dict[str, bytes]
@@ -53,13 +57,32 @@ def zip_of(files: Files, method: int, kind: type[io.BytesIO] = io.BytesIO,
     return out.getvalue()
 
 
-def seven_of(files: Files, *options: str) -> bytes:
+def made_by(files: Files, *command: str) -> bytes:
+    """Runs a tool that packs the files into the file a.out."""
     with tempfile.TemporaryDirectory() as folder:
         for name, data in files.items():
             Path(folder, name).write_bytes(data)
-        subprocess.run(["7z", "a", "-bso0", "-bsp0", "-mx1", *options, "a.7z", *files], cwd=folder,
-                       check=True)
-        return Path(folder, "a.7z").read_bytes()
+        subprocess.run([*command, "a.out", *files], cwd=folder, check=True)
+        return Path(folder, "a.out").read_bytes()
+
+
+def seven_of(files: Files, *options: str) -> bytes:
+    return made_by(files, "7z", "a", "-bso0", "-bsp0", "-mx1", *options)
+
+
+def app_of(data: bytes) -> bytes:
+    out = io.BytesIO()
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "data").write_bytes(data)
+        zipapp.create_archive(folder, out, "/usr/bin/python3", "a:b", compressed=True)
+    return out.getvalue()
+
+
+def database_of(blob: bytes) -> bytes:
+    with closing(sqlite3.connect(":memory:")) as db:
+        db.execute("CREATE TABLE t (b)")
+        db.executemany("INSERT INTO t VALUES (?)", [(FILLER["noise"],), (blob,)])
+        return db.serialize()
 
 
 def xz(data: bytes) -> bytes:
@@ -94,19 +117,42 @@ def archives_of(last: bytes) -> Files:
                                   "t": gzip.compress(tar)}, deflated, Pipe)}
 
 
+def wrappings_of(last: bytes) -> Files:
+    """Puts the bytes at offsets that only a parser of each format could predict."""
+    files, text = {**FILLER, "last": last}, FILLER["text"]
+    old_tar, tar = made_by(files, "tar", "--format=v7", "-cf"), tar_of(files)
+    return {"zip-lzma": zip_of({"t": tar}, zipfile.ZIP_LZMA), "pyz": app_of(last), "v7": old_tar,
+            "zip-deflate64": seven_of(files, "-tzip", "-mm=Deflate64"), "v7-xz": xz(old_tar),
+            "second-xz": xz(text) + xz(last), "second-bz2": bz2.compress(b"a") + bz2.compress(tar),
+            "xz-then-gz": xz(tar_of(FILLER)) + gzip.compress(last),
+            "gz-in-7z": seven_of({**FILLER, "z": gzip.compress(tar)}),
+            "7z-lzma": seven_of(files, "-m0=LZMA"), "cat": text + last + text,
+            "ar": gzip.compress(made_by({**FILLER, "data.tar.xz": xz(tar)}, "ar", "rc")),
+            "pickle": gzip.compress(pickle.dumps({"a": 1, "b": last})), "db": database_of(last),
+            **{f"across-{gap}": bytes(65_536 - gap) + last + text for gap in (2, 40, 513)}}
+
+
 def searches(ada: User) -> None:
     recovery = ada.must("-d", "other", "space", "create", "s", "--json").one()["recovery_key"]
     ada.must("-d", "other", "backup", "saved")
     subprocess.run(["tar", "-cSzf", "node", "other"], cwd=ada.home, check=True)
-    secrets = {**archives_of((ada.home / "other/identity.key").read_bytes()),
+    key, backup = ((ada.home / name).read_bytes() for name in ("other/identity.key", "saved"))
+    ada.must("-d", "other", "key", "rotate", "--anyway")
+    secrets = {**archives_of(key), **wrappings_of(backup),
+               "rotated": database_of((ada.home / "other/identity.key").read_bytes()),
+               "log": FILLER["text"] + recovery.encode() + b" is the key",
+               "large": made_by({"a": bytes(17 << 20), "b": key}, "ar", "rc"),
                "node": (ada.home / "node").read_bytes(),
-               "backup": gzip.compress((ada.home / "saved").read_bytes()),
-               "backup-7z": seven_of({"a": b"abc", "b": (ada.home / "saved").read_bytes()}),
+               "backup": gzip.compress(backup),
+               "backup-7z": seven_of({"a": b"abc", "b": backup}),
                "paper-7z": seven_of({"a": b"abc", "key": recovery.encode()}),
                "paper": zip_of({"key": recovery.encode()}, zipfile.ZIP_STORED, Pipe)}
-    harmless = {f"no-{name}": data for name, data in archives_of(b"MSYKEY is no key").items()}
+    similar = b"MSYKEY\1\0 MSYKEY\2\0 meshsync backup\0\0\0\0\1 is no key" + bytes(800)
+    harmless = {f"no-{name}": data
+                for name, data in (archives_of(similar) | wrappings_of(similar)).items()}
     harmless |= {f"cut-{name}": data[:len(data) // 2] for name, data in harmless.items()}
     harmless["program"] = seven_of({"a": b"MSYKEY\0meshsync backup\0msr1-\0" * 100})
+    harmless["meshnode"] = Path(MESHNODE).read_bytes()
     zeros = zstd.compress(bytes(1 << 24)) * 24
     harmless["sparse"] = zstd.compress(tar_of({"a": b""})) + zeros
     nested = b""
@@ -117,6 +163,8 @@ def searches(ada: User) -> None:
     for name, says in ("node", "holds an unprotected"), ("bomb", "expands too far"):
         ada.write(name, (secrets | bombs)[name])
         refuses(ada, says, "push", name, code=5)
+    ada.checks.equal(spaces(ada), ["d"], "a refused first push leaves no space")
+    ada.checks.equal(len(list(ada.home.rglob("node-*.txt"))), 0, "and no recovery key")
     refuses(ada, "holds an unprotected", "share", "node", *LISTEN, code=5)
     ada.add(secrets | bombs)
     ada.must("space", "create", "f")

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzzes the decoders of xz, 7z and bzip2. Their output must not depend on how the input and output
- * are divided. The first byte chooses the format and the sizes of the pieces. */
+/* Fuzzes the decoders of the LZMA formats and bzip2. Their output must not depend on how the input
+ * and output are divided. The first byte chooses the format and the sizes of the pieces. */
 #include <stdlib.h>
 
 #include "folder/decoder.h"
@@ -31,6 +31,7 @@ static size_t decode(struct source source, int format, size_t step, uint8_t *out
     msy_alloc_init(&alloc, NULL, NULL, 0);
     struct msy_decoder *decoder = format == 0   ? msy_xz_open(&alloc)
                                   : format == 1 ? msy_7z_open(&alloc)
+                                  : format == 3 ? msy_zip_lzma_open(&alloc)
                                                 : msy_bzip2_open(&alloc);
     if (decoder == NULL) {
         abort();
@@ -52,8 +53,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     const meshsync_bytes rest = {data + 1, size - 1};
-    const size_t len = decode((struct source){rest, size}, data[0] % 3, OUTPUT_BYTES_MAX, whole);
-    if (len != decode((struct source){rest, 1 + data[0] / 16u}, data[0] % 3,
+    const size_t len = decode((struct source){rest, size}, data[0] % 4, OUTPUT_BYTES_MAX, whole);
+    if (len != decode((struct source){rest, 1 + data[0] / 16u}, data[0] % 4,
                       1 + (size_t)data[0] * 7, parts) ||
         memcmp(whole, parts, len) != 0) {
         abort();

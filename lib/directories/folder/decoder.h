@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The decoders of xz, 7z and bzip2. The core library links no library that has them. They serve
- * only to look into archives, so they verify no checksum, and damage merely ends the output. */
+/* The decoders of the LZMA formats and bzip2. The core library links no library that has them. They
+ * serve only to look into archives, so they verify no checksum, and damage ends the output. */
 #ifndef MSY_FOLDER_DECODER_H
 #define MSY_FOLDER_DECODER_H
 
@@ -30,8 +30,11 @@ struct msy_decoder *msy_bzip2_open(struct msy_alloc *alloc);
 /* Skips the filters that precede LZMA2. Those for executables leave most bytes as they were. */
 struct msy_decoder *msy_xz_open(struct msy_alloc *alloc);
 /* Yields the files of a 7z archive without their boundaries, as far as they use its default method,
- * LZMA2. The list of files is at the end, where a stream reaches it too late. */
+ * LZMA2, or else the first stream of LZMA with the default properties. The list of files and
+ * methods is at the end, where a stream reaches it too late. */
 struct msy_decoder *msy_7z_open(struct msy_alloc *alloc);
+/* Reads the data of a zip entry whose method is LZMA. */
+struct msy_decoder *msy_zip_lzma_open(struct msy_alloc *alloc);
 
 static inline bool msy_decoder_expect(struct msy_decoder *decoder, bool is_good)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decodes LZMA2, and the framing that xz and 7z put around it. */
+/* Decodes LZMA and LZMA2, and the framing that xz, 7z and zip put around them. */
 #include "folder/decoder.h"
 #include "secure/crypto.h"
 
@@ -22,6 +22,10 @@ enum {
     LZMA_CODED_FIRST = 0xe0
 };
 enum { XZ_FILTER_LZMA2 = 0x21, XZ_HEADER_BYTES_MAX = 1024, XZ_CHECK_BYTES_MAX = 64 };
+enum { XZ_TRAILER_BYTES = 4 + 12 }; /* The index's checksum, and the footer. */
+/* Plain LZMA has no chunks, and is read in pieces. The range coder starts with 5 bytes. */
+enum { LZMA_PIECE_BYTES = 4096, LZMA_CODER_BYTES = 5, LZMA_DEFAULT_PROPERTIES = 0x5d };
+enum lzma_framing { LZMA_XZ, LZMA_7Z, LZMA_ZIP };
 
 struct lzma_lengths {
     uint16_t choices[2], low[LZMA_PHASES_MAX][8], middle[LZMA_PHASES_MAX][8], high[256];
@@ -43,7 +47,9 @@ struct lzma_coder {
 
 struct lzma {
     struct msy_decoder base;
-    bool is_xz, is_in_block, is_stored, has_properties;
+    enum lzma_framing framing;
+    bool is_plain, is_in_block, is_stored, has_properties;
+    bool has_next_piece;  /* SYMBOL_BYTES_MAX of it already follow chunk_end. */
     uint32_t check_bytes; /* After each block of xz. */
     uint8_t *window;
     size_t capacity, capacity_max, at;
@@ -182,6 +188,16 @@ static inline uint32_t lzma_match(struct lzma *lz, struct lzma_coder *coder, uin
     return len;
 }
 
+/* Reads the next piece of plain LZMA behind the first `kept` bytes of the chunk. */
+static void lzma_read_piece(struct lzma *lz, size_t kept)
+{
+    const size_t wanted = LZMA_PIECE_BYTES + LZMA_SYMBOL_BYTES_MAX;
+    const size_t len = kept + msy_decoder_take(&lz->base, lz->chunk + kept, wanted - kept);
+    memset(lz->chunk + len, 0, LZMA_SYMBOL_BYTES_MAX);
+    lz->has_next_piece = len == wanted;
+    lz->chunk_end = lz->chunk + (lz->has_next_piece ? LZMA_PIECE_BYTES : len);
+}
+
 static void lzma_decode_until(struct lzma *lz, size_t end)
 {
     struct lzma_coder coder = lz->coder;
@@ -198,6 +214,10 @@ static void lzma_decode_until(struct lzma *lz, size_t end)
             lz->match_left -= (uint32_t)len;
             lz->at += len;
             lz->total += len;
+        } else if (coder.at > lz->chunk_end && lz->has_next_piece) {
+            const size_t kept = (size_t)(lz->chunk_end + LZMA_SYMBOL_BYTES_MAX - coder.at);
+            coder.at = memmove(lz->chunk, coder.at, kept);
+            lzma_read_piece(lz, kept);
         } else if (coder.at > lz->chunk_end) {
             lz->base.status = MESHSYNC_E_END;
         } else if (lzma_bit(&coder, &lz->odds.is_match[lz->state][phase]) == 0) {
@@ -208,7 +228,9 @@ static void lzma_decode_until(struct lzma *lz, size_t end)
             lz->match_left = lzma_match(lz, &coder, phase);
             if (msy_decoder_expect(&lz->base, lz->distances[0] < lz->total) &&
                 lz->distances[0] >= lz->capacity) {
-                lz->base.status = lz->is_xz ? MESHSYNC_E_END : MESHSYNC_E_LIMIT;
+                /* Plain LZMA need not mark its end, so this may be what follows it. */
+                lz->base.status =
+                    lz->framing == LZMA_XZ || lz->is_plain ? MESHSYNC_E_END : MESHSYNC_E_LIMIT;
             }
         }
     }
@@ -229,16 +251,33 @@ static uint32_t lzma_number(struct lzma *lz, size_t len)
     return lzma_take(lz, bytes + 2 - len, len) ? (uint32_t)bytes[0] << 8 | bytes[1] : 0;
 }
 
-/* Passes an index, a footer and padding, none of which matters here, and a stream's header. */
-static void lzma_find_xz_stream(struct lzma *lz)
+static uint64_t lzma_varint(struct lzma *lz)
 {
-    uint8_t header[6] = {0};
-    while (lz->base.status == MESHSYNC_OK && memcmp(header, MSY_XZ_MAGIC, sizeof header) != 0) {
-        memmove(header, header + 1, sizeof header - 1);
-        (void)lzma_take(lz, header + sizeof header - 1, 1);
+    uint64_t value = 0;
+    for (uint32_t shift = 0, byte = 0x80; byte >= 0x80 && shift < 64; shift += 7) {
+        byte = lzma_number(lz, 1);
+        value |= (uint64_t)(byte & 0x7f) << shift;
     }
-    const uint32_t check = lzma_take(lz, header, sizeof header) ? header[1] & 15u : 0;
-    lz->check_bytes = check == 0 ? 0 : 4u << (check - 1) / 3;
+    return value;
+}
+
+/* Passes the previous stream's index, footer and padding, and then a header. */
+static void lzma_begin_xz_stream(struct lzma *lz)
+{
+    uint8_t bytes[3 + XZ_TRAILER_BYTES];
+    if (lz->base.taken > 0) {
+        for (uint64_t i = 2 * lzma_varint(lz); i > 0 && lz->base.status == MESHSYNC_OK; i--) {
+            (void)lzma_varint(lz);
+        }
+        (void)lzma_take(lz, bytes, (0 - lz->base.taken) % 4 + XZ_TRAILER_BYTES);
+    }
+    while (lzma_take(lz, bytes, 4) && msy_get_be32(bytes) == 0) {
+    }
+    if (lzma_take(lz, bytes + 4, 8) &&
+        msy_decoder_expect(&lz->base, memcmp(bytes, MSY_XZ_MAGIC, sizeof MSY_XZ_MAGIC) == 0)) {
+        const uint32_t check = bytes[7] & 15u;
+        lz->check_bytes = check == 0 ? 0 : 4u << (check - 1) / 3;
+    }
 }
 
 static void lzma_begin_xz_block(struct lzma *lz)
@@ -246,7 +285,7 @@ static void lzma_begin_xz_block(struct lzma *lz)
     uint8_t header[XZ_HEADER_BYTES_MAX];
     const size_t len = lz->base.taken > 0 ? 4 * (size_t)lzma_number(lz, 1) : 0;
     if (len == 0) {
-        lzma_find_xz_stream(lz);
+        lzma_begin_xz_stream(lz);
     } else if (lzma_take(lz, header, len + 3)) {
         /* LZMA2 is the last filter, and padding follows its one property. That is 0 for 4 KiB. */
         size_t end = len - 1;
@@ -267,8 +306,59 @@ static void lzma_end_block(struct lzma *lz)
 {
     uint8_t skipped[3 + XZ_CHECK_BYTES_MAX];
     lz->is_in_block = false;
-    if (lz->is_xz) {
+    if (lz->framing == LZMA_XZ) {
         (void)lzma_take(lz, skipped, (0 - lz->base.taken) % 4 + lz->check_bytes);
+    }
+}
+
+static void lzma_set_properties(struct lzma *lz, uint32_t properties)
+{
+    lz->context_bits = properties % 9;
+    lz->literal_phase_bits = properties / 9 % 5;
+    lz->phase_bits = properties / 45;
+    lz->has_properties = lz->context_bits + lz->literal_phase_bits <= LZMA_CONTEXT_BITS_MAX &&
+                         1u << lz->phase_bits <= LZMA_PHASES_MAX;
+}
+
+static void lzma_reset_state(struct lzma *lz)
+{
+    const uint16_t even = 1 << (LZMA_ODDS_BITS - 1);
+    for (size_t i = 0; i < sizeof lz->odds; i += sizeof even) {
+        memcpy((uint8_t *)&lz->odds + i, &even, sizeof even);
+    }
+    memset(lz->distances, 0, sizeof lz->distances);
+    lz->state = 0;
+}
+
+static void lzma_start_coder(struct lzma *lz)
+{
+    lz->coder =
+        (struct lzma_coder){lz->chunk + LZMA_CODER_BYTES, UINT32_MAX, msy_get_be32(lz->chunk + 1)};
+    (void)msy_decoder_expect(&lz->base, lz->has_properties);
+}
+
+/* Starts after the range coder's first byte, which is 0. */
+static void lzma_begin_plain(struct lzma *lz, uint32_t properties)
+{
+    lz->is_plain = true;
+    lzma_set_properties(lz, properties);
+    lzma_reset_state(lz);
+    lzma_read_piece(lz, 1);
+    lzma_start_coder(lz);
+    /* No encoder starts so, but a stored disk image does, and its zeros would decode endlessly. */
+    (void)msy_decoder_expect(&lz->base, lz->coder.code != 0);
+}
+
+/* The header has a version, a length, the properties and the size of the dictionary. */
+static void lzma_begin_zip(struct lzma *lz)
+{
+    uint8_t header[2 + 2 + 1 + 4 + 1];
+    if (lzma_take(lz, header, sizeof header)) {
+        const uint32_t bytes = __builtin_bswap32(msy_get_be32(header + 5));
+        lz->capacity_max = bytes < LZMA_WINDOW_BYTES_MIN   ? LZMA_WINDOW_BYTES_MIN
+                           : bytes < LZMA_WINDOW_BYTES_MAX ? bytes
+                                                           : LZMA_WINDOW_BYTES_MAX;
+        lzma_begin_plain(lz, header[4]);
     }
 }
 
@@ -276,32 +366,25 @@ static void lzma_begin_coded_chunk(struct lzma *lz, uint32_t control)
 {
     const size_t len = lzma_number(lz, 2) + 1;
     if (control >= LZMA_HAS_PROPERTIES) {
-        const uint32_t properties = lzma_number(lz, 1);
-        lz->context_bits = properties % 9;
-        lz->literal_phase_bits = properties / 9 % 5;
-        lz->phase_bits = properties / 45;
-        lz->has_properties = lz->context_bits + lz->literal_phase_bits <= LZMA_CONTEXT_BITS_MAX &&
-                             1u << lz->phase_bits <= LZMA_PHASES_MAX;
+        lzma_set_properties(lz, lzma_number(lz, 1));
     }
     if (control >= LZMA_RESETS_STATE) {
-        const uint16_t even = 1 << (LZMA_ODDS_BITS - 1);
-        for (size_t i = 0; i < sizeof lz->odds; i += sizeof even) {
-            memcpy((uint8_t *)&lz->odds + i, &even, sizeof even);
-        }
-        memset(lz->distances, 0, sizeof lz->distances);
-        lz->state = 0;
+        lzma_reset_state(lz);
     }
     /* Of a chunk that is cut off, the start is still readable. */
     lz->chunk_end = lz->chunk + msy_decoder_take(&lz->base, lz->chunk, len);
     memset(lz->chunk + (lz->chunk_end - lz->chunk), 0, LZMA_SYMBOL_BYTES_MAX);
-    lz->coder = (struct lzma_coder){lz->chunk + 5, UINT32_MAX, msy_get_be32(lz->chunk + 1)};
-    (void)msy_decoder_expect(&lz->base, lz->has_properties);
+    lzma_start_coder(lz);
 }
 
 static void lzma_begin_chunk(struct lzma *lz)
 {
     const uint32_t control = lzma_number(lz, 1);
     const bool is_first = control == LZMA_STORED_FIRST || control >= LZMA_CODED_FIRST;
+    if (control == 0 && lz->framing == LZMA_7Z && lz->base.taken == MSY_7Z_HEADER_BYTES + 1) {
+        lzma_begin_plain(lz, LZMA_DEFAULT_PROPERTIES);
+        return;
+    }
     lz->is_stored = control < LZMA_CODED;
     if (!msy_decoder_expect(&lz->base, lz->match_left == 0 && (lz->is_in_block || is_first) &&
                                            (control <= LZMA_STORED || !lz->is_stored))) {
@@ -365,12 +448,16 @@ static size_t lzma_read(struct msy_decoder *decoder, uint8_t *out, size_t len)
 {
     struct lzma *lz = (struct lzma *)decoder;
     size_t done = 0;
-    if (!lz->is_xz && decoder->taken == 0) {
+    if (lz->framing == LZMA_7Z && decoder->taken == 0) {
         (void)lzma_take(lz, lz->chunk, MSY_7Z_HEADER_BYTES);
+    } else if (lz->framing == LZMA_ZIP && decoder->taken == 0) {
+        lzma_begin_zip(lz);
     }
     while (done < len && decoder->status == MESHSYNC_OK) {
-        if (lz->is_xz && !lz->is_in_block) {
+        if (lz->framing == LZMA_XZ && !lz->is_in_block) {
             lzma_begin_xz_block(lz);
+        } else if (lz->chunk_left == 0 && lz->is_plain) {
+            lz->chunk_left = UINT32_MAX;
         } else if (lz->chunk_left == 0) {
             lzma_begin_chunk(lz);
         } else if (lz->at == lz->capacity) {
@@ -392,24 +479,29 @@ static void lzma_close(struct msy_decoder *decoder)
     msy_free(decoder->alloc, lz, sizeof *lz);
 }
 
-static struct msy_decoder *lzma_open(struct msy_alloc *alloc, bool is_xz)
+static struct msy_decoder *lzma_open(struct msy_alloc *alloc, enum lzma_framing framing)
 {
     struct lzma *lz = msy_new(alloc, sizeof *lz);
     if (lz == NULL) {
         return NULL;
     }
     lz->base = (struct msy_decoder){.alloc = alloc, .read = lzma_read, .close = lzma_close};
-    lz->is_xz = is_xz;
+    lz->framing = framing;
     lz->capacity_max = LZMA_7Z_WINDOW_BYTES;
     return &lz->base;
 }
 
 struct msy_decoder *msy_xz_open(struct msy_alloc *alloc)
 {
-    return lzma_open(alloc, true);
+    return lzma_open(alloc, LZMA_XZ);
 }
 
 struct msy_decoder *msy_7z_open(struct msy_alloc *alloc)
 {
-    return lzma_open(alloc, false);
+    return lzma_open(alloc, LZMA_7Z);
+}
+
+struct msy_decoder *msy_zip_lzma_open(struct msy_alloc *alloc)
+{
+    return lzma_open(alloc, LZMA_ZIP);
 }

@@ -24,7 +24,8 @@ enum { SECRETS_NAMES_BYTES = 32, SECRETS_PLACE_BYTES = 56 };
 enum { SECRETS_DEPTH_MAX = 200 }; /* Each level holds a descriptor. */
 
 #define SECRETS_KEY_MAGIC "MSYKEY"
-enum { SECRETS_KEY_VERSION_AT = 6, SECRETS_KEY_FLAGS_AT = 7 };
+enum { SECRETS_KEY_VERSION_AT = 6, SECRETS_KEY_FLAGS_AT = 7, SECRETS_KEY_V1_BYTES = 48 };
+enum { SECRETS_KEY_SEED_AT = 56 }; /* In version 2. Without a secret, only zeros precede it. */
 
 /* ---- Keys ---- */
 
@@ -36,79 +37,73 @@ bool msy_secrets_is_key_file(meshsync_bytes start)
            start.data[SECRETS_KEY_VERSION_AT] > 0 && start.data[SECRETS_KEY_VERSION_AT] < '\t';
 }
 
+/* A program that handles keys has their magics too, so each match needs more evidence. */
 static bool secrets_is_open_key(meshsync_bytes start)
 {
-    return msy_secrets_is_key_file(start) &&
-           (start.data[SECRETS_KEY_FLAGS_AT] & MSY_KEY_PROTECTED) == 0;
+    static const uint8_t zeros[SECRETS_KEY_SEED_AT] = {0};
+    if (start.len >= SECRETS_KEY_V1_BYTES && start.data[SECRETS_KEY_VERSION_AT] == 1) {
+        struct msy_key_file file = {.len = SECRETS_KEY_V1_BYTES};
+        struct msy_key_head head;
+        memcpy(file.bytes, start.data, file.len);
+        const bool is_valid = msy_key_file_parse(&file, "", &head, NULL) == MESHSYNC_OK;
+        msy_wipe(file.bytes, file.len);
+        return is_valid;
+    }
+    /* A database may store the checksum of this longer version in another page than the seed. */
+    return start.len >= SECRETS_KEY_SEED_AT + MSY_SIGN_SEED_BYTES &&
+           msy_secrets_is_key_file(start) &&
+           memcmp(start.data + SECRETS_KEY_FLAGS_AT, zeros,
+                  SECRETS_KEY_SEED_AT - SECRETS_KEY_FLAGS_AT) == 0 &&
+           memcmp(start.data + SECRETS_KEY_SEED_AT, zeros, MSY_SIGN_SEED_BYTES) != 0;
 }
 
+/* The other layout contains a key file, which is found by its own magic. */
 static bool secrets_is_open_backup(meshsync_bytes start)
 {
-    return start.len > MSY_BACKUP_AT_SEED &&
-           memcmp(start.data, MSY_BACKUP_MAGIC, sizeof MSY_BACKUP_MAGIC) == 0 &&
-           (msy_get_be32(start.data + MSY_BACKUP_AT_VERSION) != MSY_BACKUP_VERSION_KEYS ||
-            secrets_is_open_key(
-                msy_bytes(start.data + MSY_BACKUP_AT_KEYS, start.len - MSY_BACKUP_AT_KEYS)));
+    if (start.len < MSY_BACKUP_AT_SEED + MSY_SIGN_SEED_BYTES) {
+        return false;
+    }
+    const uint32_t version = msy_get_be32(start.data + MSY_BACKUP_AT_VERSION);
+    const uint64_t length = msy_get_be64(start.data + MSY_BACKUP_AT_LENGTH);
+    return memcmp(start.data, MSY_BACKUP_MAGIC, sizeof MSY_BACKUP_MAGIC) == 0 &&
+           (version == MSY_BACKUP_VERSION || version == MSY_BACKUP_VERSION_TAIL) &&
+           msy_get_be32(start.data + MSY_BACKUP_AT_STORE_VERSION) <= UINT8_MAX && length > 0 &&
+           length < UINT64_C(1) << 48;
 }
 
-static bool secrets_has_recovery_key(const char *text)
+static bool secrets_is_recovery_key(meshsync_bytes start)
 {
-    char key[MSY_RECOVERY_TEXT_BYTES];
+    char text[MSY_RECOVERY_TEXT_BYTES] = "";
     uint8_t seed[MSY_SIGN_SEED_BYTES];
-    bool has = false;
-    for (; !has && (text = strstr(text, "msr1-")) != NULL; text++) {
-        (void)snprintf(key, sizeof key, "%.*s", (int)sizeof key - 1, text);
-        has = msy_recovery_read(key, seed, NULL) == MESHSYNC_OK;
-    }
-    msy_wipe(key, sizeof key);
+    memcpy(text, start.data, start.len < sizeof text ? start.len : sizeof text - 1);
+    const bool is_valid = msy_recovery_read(text, seed, NULL) == MESHSYNC_OK;
+    msy_wipe(text, sizeof text);
     msy_wipe(seed, sizeof seed);
-    return has;
+    return is_valid;
 }
 
 static bool secrets_starts_key(meshsync_bytes start)
 {
-    char text[MSY_UNPACK_START_BYTES];
-    const size_t len = start.len < sizeof text ? start.len : 0;
-    memcpy(text, start.data, len);
-    text[len] = '\0';
-    const bool has = secrets_is_open_key(start) || secrets_is_open_backup(start) ||
-                     secrets_has_recovery_key(text);
-    msy_wipe(text, len);
-    return has;
-}
-
-static bool secrets_contains_key(meshsync_bytes piece)
-{
-    /* A program that writes backups has their magic too, but no small version number after it. */
-    static const char backup[] = MSY_BACKUP_MAGIC "\0\0\0\0";
-    static const struct {
-        const char *magic;
-        size_t len, start_len;
-    } kinds[] = {{SECRETS_KEY_MAGIC, SECRETS_KEY_VERSION_AT, SECRETS_KEY_FLAGS_AT + 1},
-                 {backup, sizeof backup - 1, MSY_BACKUP_AT_SEED + 1},
-                 {"msr1-", 5, MSY_RECOVERY_TEXT_BYTES - 1}};
-    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
-        const uint8_t *at = piece.data, *end = piece.data + piece.len;
-        for (; (at = memmem(at, (size_t)(end - at), kinds[i].magic, kinds[i].len)) != NULL; at++) {
-            if ((size_t)(end - at) >= kinds[i].start_len &&
-                secrets_starts_key(msy_bytes(at, kinds[i].start_len))) {
-                return true;
-            }
-        }
-    }
-    return false;
+    return secrets_is_open_key(start) || secrets_is_open_backup(start) ||
+           secrets_is_recovery_key(start);
 }
 
 meshsync_status msy_secrets_check_file(struct msy_alloc *alloc, int file,
                                        meshsync_status (*tick)(void *user), void *user,
                                        const char **problem)
 {
-    const struct msy_unpack unpack = {alloc, secrets_starts_key, secrets_contains_key, tick, user};
+    const struct msy_unpack unpack = {
+        alloc, {SECRETS_KEY_MAGIC, MSY_BACKUP_MAGIC, "msr1-"}, secrets_starts_key, tick, user};
     const meshsync_status status = msy_unpack_search(&unpack, file);
     *problem = status == MESHSYNC_E_EXISTS  ? "holds an unprotected secret key of a node or space"
                : status == MESHSYNC_E_LIMIT ? "expands too far to be searched for secret keys"
                                             : NULL;
     return *problem != NULL ? MESHSYNC_E_REFUSED : status;
+}
+
+uint64_t msy_secrets_bytes_read(uint64_t size)
+{
+    return size < MSY_UNPACK_FILE_BYTES ? size : MSY_UNPACK_FILE_BYTES;
 }
 
 /* ---- Directories ---- */

@@ -6,12 +6,14 @@
 #include "base/buf.h"
 #include "base/error.h"
 
-/* Returns E_REFUSED if an open file is a key file or backup whose key has no secret, or a short
- * text with a recovery key, or an archive that may have one of those (see unpack.h). *problem then
- * continues a sentence about the file. The other errors are E_NO_MEMORY and those of `tick`. */
+/* Returns E_REFUSED if an open file contains a key file or backup whose key has no secret, or a
+ * recovery key, or expands too far to tell (see unpack.h). *problem then continues a sentence
+ * about the file. The other errors are E_NO_MEMORY and those of `tick`. */
 meshsync_status msy_secrets_check_file(struct msy_alloc *alloc, int file,
                                        meshsync_status (*tick)(void *user), void *user,
                                        const char **problem);
+/* How much that check reads of a file of this size, unless the file is an archive. */
+uint64_t msy_secrets_bytes_read(uint64_t size);
 /* True if the bytes begin like a key file, protected or not. */
 bool msy_secrets_is_key_file(meshsync_bytes start);
 /* Returns E_REFUSED if a directory is the top of a Git work tree, or a home directory, unless it

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads nested archives in one pass, through a stack of layers that each read the one below. */
+/* Searches nested data in one pass, through a stack of layers that each decode the one below. */
 #include "folder/unpack.h"
 
 #include <stdlib.h>
@@ -13,62 +13,53 @@
 #include "fs/fs.h"
 #include "secure/crypto.h"
 
-/* A zip entry takes two layers, and so does a .tar.gz. Only a bomb nests more deeply. */
-enum { UNPACK_LAYERS_MAX = 32 };
+enum { UNPACK_LAYERS_MAX = 16 }; /* Only a bomb is compressed more often. */
 /* The bytes that all layers may produce. One zstd frame expands by less than this ratio, so only
  * data that was compressed twice, or bzip2 of little but one byte, can reach the limit. */
 enum { UNPACK_RATIO_MAX = 1 << 16, UNPACK_FREE_BYTES = 256 << 20 };
 enum { UNPACK_LAYER_COST_BYTES = 4096, UNPACK_TICK_BYTES = 1 << 20 };
-/* A layer's steps double, so that a glance at a file costs little. No peek is longer. */
-enum { UNPACK_STEP_BYTES_MIN = 4096 };
-enum {
-    UNPACK_BUFFER_BYTES =
-        UNPACK_STEP_BYTES_MIN + MSY_INFLATE_STEP_BYTES_MAX + MSY_INFLATE_MATCH_BYTES_MAX
-};
+/* In data that is no archive. Opening each page of a Parquet file would decompress most of it. */
+enum { UNPACK_STREAMS_MAX = 8 };
+/* A decoder reads past the end of a stream that is cut off or was matched by chance, so the search
+ * resumes this far before the last byte that it borrowed. */
+enum { UNPACK_REWIND_BYTES = 128 << 10, UNPACK_PIECE_BYTES_MAX = 4096 };
+enum { UNPACK_STEP_BYTES_MAX = MSY_INFLATE_STEP_BYTES_MAX, UNPACK_LANES = 16 };
+/* The most that one step adds to a buffer, with the zeros that the last vectors cover. */
+enum { UNPACK_ROOM_BYTES = UNPACK_STEP_BYTES_MAX + MSY_INFLATE_MATCH_BYTES_MAX + 2 * UNPACK_LANES };
+enum { UNPACK_BUFFER_BYTES = UNPACK_REWIND_BYTES + 4 * UNPACK_ROOM_BYTES };
 
-enum { TAR_BLOCK_BYTES = 512, TAR_SIZE_AT = 124, TAR_SIZE_BYTES = 12, TAR_MAGIC_AT = 257 };
+enum { TAR_BLOCK_BYTES = 512, TAR_CHECKSUM_AT = 148, TAR_CHECKSUM_BYTES = 8 };
 enum {
     ZIP_HEADER_BYTES = 30,
     ZIP_FLAGS_AT = 6,
     ZIP_METHOD_AT = 8,
-    ZIP_SIZE_AT = 18,
     ZIP_NAME_LEN_AT = 26,
     ZIP_EXTRA_LEN_AT = 28,
     ZIP_IS_ENCRYPTED = 1,
-    ZIP_HAS_DESCRIPTOR = 8,
-    ZIP_DEFLATED = 8,
-    ZIP_EXTRA_SIZES = 1,
-    ZIP_DESCRIPTOR_BYTES = 12 /* Its signature, a checksum, and the low half of the size. */
+    ZIP_DEFLATE = 8,
+    ZIP_DEFLATE64 = 9, /* The same up to the first very long or distant match. */
+    ZIP_LZMA = 14,
+    ZIP_METHOD_MAX = 99
 };
 
-enum unpack_format {
-    UNPACK_NEW,
-    UNPACK_TAR,
-    UNPACK_ZIP,
-    UNPACK_DEFLATED,
-    UNPACK_JOINED, /* Files without boundaries. */
-    UNPACK_DONE
-};
+enum { UNPACK_FORMATS = 6, UNPACK_MAGICS = UNPACK_FORMATS + MSY_UNPACK_MAGICS };
+typedef uint8_t unpack_lanes __attribute__((vector_size(UNPACK_LANES)));
 
+/* The file, or a decoded stream. Offsets count from its first byte. */
 struct unpack_layer {
     struct unpack_search *search;
-    /* Borrows at least `len` bytes, unless the layer ends before. */
-    meshsync_bytes (*peek)(struct unpack_layer *layer, size_t len);
-    void (*skip)(struct unpack_layer *layer, uint64_t len);
-    enum unpack_format format; /* Of its bytes. */
-    uint64_t at;
-    /* A member of an archive: */
-    uint64_t size, padding;
-    bool is_open_ended; /* `size` is only as far as no descriptor was found. */
-    /* The file or a decoder: */
     size_t (*produce)(struct unpack_layer *layer, uint8_t *out);
     uint8_t *buffer;
-    size_t begin, end, step;
-    bool has_ended;
+    uint64_t base, at, end; /* Of the buffer, of the search, and of the buffer's last byte + 1. */
+    uint64_t limit;         /* Where the search ends, unless the layer is an archive. */
+    size_t step;
+    uint32_t streams;
+    bool is_archive, has_ended;
+    uint64_t input_at; /* The next byte of the layer below that the decoder gets. */
     struct msy_inflate *inflate;
     struct msy_decoder *decoder;
-    size_t lent; /* The bytes of the layer below that `inflate` or `decoder` reads. */
     ZSTD_DStream *zstd;
+    ZSTD_inBuffer zstd_input;
 };
 
 struct unpack_search {
@@ -85,13 +76,9 @@ static uint64_t unpack_min(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-static uint64_t unpack_little_endian(const uint8_t *in, size_t len)
+static uint32_t unpack_le16(const uint8_t *in)
 {
-    uint64_t value = 0;
-    while (len > 0) {
-        value = value << 8 | in[--len];
-    }
-    return value;
+    return in[0] | (uint32_t)in[1] << 8;
 }
 
 static void unpack_fail(struct unpack_search *search, meshsync_status status)
@@ -126,59 +113,57 @@ static void unpack_release(const struct unpack_search *search, void *block, size
     msy_free(search->unpack->alloc, block, size);
 }
 
-/* ---- Layers with a buffer ---- */
+/* ---- Buffers ---- */
 
-static meshsync_bytes unpack_peek_buffer(struct unpack_layer *layer, size_t len)
+/* Appends one step of bytes. Those before `at` may be dropped. */
+static void unpack_fill(struct unpack_layer *layer)
 {
-    while (layer->end - layer->begin < len && !layer->has_ended) {
-        layer->end -= layer->begin;
-        memmove(layer->buffer, layer->buffer + layer->begin, layer->end);
-        layer->begin = 0;
-        const size_t got = layer->produce(layer, layer->buffer + layer->end);
-        unpack_charge(layer->search, got);
-        layer->end += got;
-        layer->has_ended = got == 0 || layer->search->status != MESHSYNC_OK;
-        layer->step = (size_t)unpack_min(2 * layer->step, MSY_INFLATE_STEP_BYTES_MAX);
+    const size_t kept = (size_t)(layer->end - layer->at);
+    if (kept <= MSY_UNPACK_START_BYTES ||
+        layer->end - layer->base > UNPACK_BUFFER_BYTES - UNPACK_ROOM_BYTES) {
+        memmove(layer->buffer, layer->buffer + (layer->at - layer->base), kept);
+        layer->base = layer->at;
     }
-    return msy_bytes(layer->buffer + layer->begin, layer->end - layer->begin);
+    uint8_t *out = layer->buffer + (layer->end - layer->base);
+    const size_t got = layer->produce(layer, out);
+    memset(out + got, 0, 2 * (size_t)UNPACK_LANES);
+    unpack_charge(layer->search, got);
+    layer->end += got;
+    layer->has_ended = layer->has_ended || got == 0 || layer->search->status != MESHSYNC_OK;
+    layer->step = (size_t)unpack_min(2 * layer->step, UNPACK_STEP_BYTES_MAX);
 }
 
-static void unpack_skip_decoded(struct unpack_layer *layer, uint64_t len)
+/* Borrows up to `len` bytes from an offset on, until the next fill. */
+static meshsync_bytes unpack_bytes(const struct unpack_layer *layer, uint64_t at, size_t len)
 {
-    for (size_t got = 1; len > 0 && got > 0; len -= got) {
-        got = (size_t)unpack_min(unpack_peek_buffer(layer, 1).len, len);
-        layer->begin += got;
-    }
-}
-
-static void unpack_skip_file(struct unpack_layer *layer, uint64_t len)
-{
-    const size_t buffered = (size_t)unpack_min(layer->end - layer->begin, len);
-    layer->begin += buffered;
-    if (len > buffered) {
-        layer->at = unpack_min(layer->at + unpack_min(len - buffered, INT64_MAX), INT64_MAX / 2);
-        layer->step = UNPACK_STEP_BYTES_MIN;
-    }
-}
-
-static size_t unpack_read_file(struct unpack_layer *layer, uint8_t *out)
-{
-    size_t len = 0;
-    /* A file that cannot be read cannot be published either. */
-    if (msy_fs_read_at(layer->search->file, out, layer->step, layer->at, &len) != 0) {
-        return 0;
-    }
-    layer->at += len;
-    return len;
+    at = unpack_min(at, layer->end);
+    return msy_bytes(layer->buffer + (at - layer->base), (size_t)unpack_min(layer->end - at, len));
 }
 
 static meshsync_bytes unpack_feed(void *user)
 {
     struct unpack_layer *layer = user, *below = layer - 1;
-    below->skip(below, layer->lent);
-    const meshsync_bytes more = below->peek(below, 1);
-    layer->lent = more.len;
-    return more;
+    while (layer->input_at >= below->end && !below->has_ended) {
+        below->at = below->end - unpack_min(below->end - below->at, UNPACK_REWIND_BYTES);
+        unpack_fill(below);
+    }
+    const meshsync_bytes piece = unpack_bytes(below, layer->input_at, UNPACK_PIECE_BYTES_MAX);
+    layer->input_at += piece.len;
+    unpack_charge(layer->search, piece.len); /* False headers could make it read again and again. */
+    return piece;
+}
+
+/* ---- Producers ---- */
+
+static size_t unpack_read_file(struct unpack_layer *layer, uint8_t *out)
+{
+    size_t len = 0;
+    /* A file that cannot be read cannot be published either. */
+    if (msy_fs_read_at(layer->search->file, out, layer->step, layer->end, &len) != 0) {
+        return 0;
+    }
+    layer->has_ended = len < layer->step;
+    return len;
 }
 
 static size_t unpack_inflate(struct unpack_layer *layer, uint8_t *out)
@@ -219,107 +204,117 @@ static void unpack_zstd_release(void *search, void *address)
 
 static size_t unpack_zstd(struct unpack_layer *layer, uint8_t *out)
 {
-    struct unpack_layer *below = layer - 1;
     ZSTD_outBuffer to = {.size = layer->step};
     to.dst = out;
-    for (bool has_input = true; has_input && to.pos == 0;) {
-        const meshsync_bytes more = below->peek(below, 1);
-        ZSTD_inBuffer from = {more.data, more.len, 0};
-        const size_t result = ZSTD_decompressStream(layer->zstd, &to, &from);
-        const ZSTD_ErrorCode code = ZSTD_getErrorCode(result);
+    while (to.pos == 0 && !layer->has_ended) {
+        if (layer->zstd_input.pos == layer->zstd_input.size) {
+            const meshsync_bytes more = unpack_feed(layer);
+            layer->zstd_input = (ZSTD_inBuffer){more.data, more.len, 0};
+        }
+        const size_t result = ZSTD_decompressStream(layer->zstd, &to, &layer->zstd_input);
         /* The frame chooses the size of its window, so a failure is the file's problem. */
-        if (code == ZSTD_error_memory_allocation) {
+        if (ZSTD_getErrorCode(result) == ZSTD_error_memory_allocation) {
             unpack_fail(layer->search, MESHSYNC_E_LIMIT);
         }
-        below->skip(below, from.pos);
-        has_input = more.len > 0 && code == ZSTD_error_no_error;
+        layer->has_ended = ZSTD_isError(result) || (to.pos == 0 && layer->zstd_input.size == 0);
     }
     return to.pos;
 }
 
-/* ---- Members of archives ---- */
+/* ---- The stack ---- */
 
-/* Extends a zip entry of unknown size over `ahead`, up to a descriptor that states that size. */
-static void unpack_find_descriptor(struct unpack_layer *layer, meshsync_bytes ahead)
-{
-    size_t at = (size_t)(layer->size - layer->at);
-    while (at + ZIP_DESCRIPTOR_BYTES <= ahead.len) {
-        const size_t last = ahead.len - ZIP_DESCRIPTOR_BYTES;
-        const uint8_t *found = memchr(ahead.data + at, 'P', last + 1 - at);
-        at = found != NULL ? (size_t)(found - ahead.data) : last;
-        if (memcmp(ahead.data + at, "PK\7\10", 4) == 0 &&
-            unpack_little_endian(ahead.data + at + 8, 4) == (uint32_t)(layer->at + at)) {
-            layer->is_open_ended = false;
-            break;
-        }
-        at++;
-    }
-    layer->size = layer->at + at;
-}
-
-static meshsync_bytes unpack_peek_member(struct unpack_layer *layer, size_t len)
-{
-    struct unpack_layer *below = layer - 1;
-    const meshsync_bytes ahead = below->peek(below, len + ZIP_DESCRIPTOR_BYTES);
-    if (layer->is_open_ended) {
-        unpack_find_descriptor(layer, ahead);
-    }
-    return msy_bytes(ahead.data, (size_t)unpack_min(ahead.len, layer->size - layer->at));
-}
-
-static void unpack_skip_member(struct unpack_layer *layer, uint64_t len)
-{
-    struct unpack_layer *below = layer - 1;
-    for (uint64_t got = 1; len > 0 && got > 0; len -= got) {
-        got = unpack_min(len, layer->is_open_ended ? unpack_peek_member(layer, 1).len
-                                                   : layer->size - layer->at);
-        below->skip(below, got);
-        layer->at += got;
-    }
-}
-
-/* ---- The stack. Each function that pushes returns NULL after a failure. ---- */
-
-static struct unpack_layer *unpack_push(struct unpack_search *search)
+/* The new layer decodes the top one from the search's place on. Returns NULL after a failure. */
+static struct unpack_layer *unpack_push(struct unpack_search *search,
+                                        size_t (*produce)(struct unpack_layer *, uint8_t *))
 {
     unpack_charge(search, UNPACK_LAYER_COST_BYTES);
     unpack_fail(search, search->count < UNPACK_LAYERS_MAX ? MESHSYNC_OK : MESHSYNC_E_LIMIT);
     if (search->status != MESHSYNC_OK) {
         return NULL;
     }
+    const bool is_file = search->count == 0;
     struct unpack_layer *layer = &search->layers[search->count++];
     *layer = (struct unpack_layer){
-        .search = search, .peek = unpack_peek_member, .skip = unpack_skip_member};
-    return layer;
-}
-
-static struct unpack_layer *unpack_push_buffer(struct unpack_search *search,
-                                               size_t (*produce)(struct unpack_layer *, uint8_t *))
-{
-    struct unpack_layer *layer = unpack_push(search);
-    if (layer != NULL) {
-        layer->peek = unpack_peek_buffer;
-        layer->skip = search->count == 1 ? unpack_skip_file : unpack_skip_decoded;
-        layer->produce = produce;
-        layer->step = UNPACK_STEP_BYTES_MIN;
-        layer->buffer = unpack_allocate(search, UNPACK_BUFFER_BYTES);
-    }
+        .search = search,
+        .produce = produce,
+        .buffer = unpack_allocate(search, UNPACK_BUFFER_BYTES),
+        .limit = is_file ? MSY_UNPACK_FILE_BYTES : MSY_UNPACK_STREAM_BYTES,
+        .step = is_file ? UNPACK_STEP_BYTES_MAX : MSY_UNPACK_STREAM_BYTES + MSY_UNPACK_START_BYTES,
+        .input_at = is_file ? 0 : layer[-1].at};
     return search->status == MESHSYNC_OK ? layer : NULL;
 }
 
-static void unpack_push_inflate(struct unpack_search *search, bool is_gzip)
+static struct unpack_layer *unpack_push_inflate(struct unpack_search *search, bool is_gzip)
 {
-    struct unpack_layer *layer = unpack_push_buffer(search, unpack_inflate);
+    struct unpack_layer *layer = unpack_push(search, unpack_inflate);
     if (layer != NULL &&
         (layer->inflate = unpack_allocate(search, sizeof *layer->inflate)) != NULL) {
         msy_inflate_init(layer->inflate, is_gzip, unpack_feed, layer);
     }
+    return layer;
 }
 
-static void unpack_push_zstd(struct unpack_search *search)
+static struct unpack_layer *unpack_push_decoder(struct unpack_search *search,
+                                                struct msy_decoder *(*open)(struct msy_alloc *))
 {
-    struct unpack_layer *layer = unpack_push_buffer(search, unpack_zstd);
-    if (layer == NULL) {
+    struct unpack_layer *layer = unpack_push(search, unpack_decode);
+    if (layer != NULL && (layer->decoder = open(search->unpack->alloc)) != NULL) {
+        layer->decoder->input = unpack_feed;
+        layer->decoder->user = layer;
+    } else {
+        unpack_fail(search, MESHSYNC_E_NO_MEMORY);
+    }
+    return layer;
+}
+
+static void unpack_pop(struct unpack_search *search)
+{
+    struct unpack_layer *layer = &search->layers[--search->count];
+    if (layer->decoder != NULL) {
+        layer->decoder->close(layer->decoder);
+    }
+    (void)ZSTD_freeDStream(layer->zstd);
+    unpack_release(search, layer->inflate, sizeof *layer->inflate);
+    unpack_release(search, layer->buffer, UNPACK_BUFFER_BYTES);
+}
+
+/* ---- Formats. Each function gets bytes that begin with its magic, and may push a layer. ---- */
+
+static bool unpack_has(meshsync_bytes bytes, size_t at, const char *magic)
+{
+    return bytes.len >= at + strlen(magic) && memcmp(bytes.data + at, magic, strlen(magic)) == 0;
+}
+
+static void unpack_open_gzip(struct unpack_layer *layer, meshsync_bytes start)
+{
+    if (start.len > 3 && start.data[3] < 32) { /* The other flags are reserved. */
+        (void)unpack_push_inflate(layer->search, true);
+    }
+}
+
+static void unpack_open_bzip2(struct unpack_layer *layer, meshsync_bytes start)
+{
+    if (unpack_has(start, 4, "1AY&SY")) { /* The magic of a block. */
+        (void)unpack_push_decoder(layer->search, msy_bzip2_open);
+    }
+}
+
+static void unpack_open_xz(struct unpack_layer *layer, meshsync_bytes start)
+{
+    if (start.len > 7 && msy_get_be32(start.data + 4) >> 4 == (uint32_t)'Z' << 20) { /* Flags. */
+        (void)unpack_push_decoder(layer->search, msy_xz_open);
+    }
+}
+
+static void unpack_open_zstd(struct unpack_layer *layer, meshsync_bytes start)
+{
+    struct unpack_search *search = layer->search;
+    ZSTD_frameHeader frame;
+    /* A chance match must not claim a large window, so the first block's header must be valid. */
+    if (ZSTD_getFrameHeader(&frame, start.data, start.len) != 0 || frame.dictID != 0 ||
+        start.len < frame.headerSize + 3 ||
+        unpack_le16(start.data + frame.headerSize + 1) > ZSTD_BLOCKSIZE_MAX >> 5 ||
+        (layer = unpack_push(search, unpack_zstd)) == NULL) {
         return;
     }
     layer->zstd = ZSTD_createDStream_advanced(
@@ -331,235 +326,163 @@ static void unpack_push_zstd(struct unpack_search *search)
     }
 }
 
-static void unpack_push_decoder(struct unpack_search *search,
-                                struct msy_decoder *(*open)(struct msy_alloc *alloc),
-                                enum unpack_format format)
+static void unpack_open_7z(struct unpack_layer *layer, meshsync_bytes start)
 {
-    struct unpack_layer *layer = unpack_push_buffer(search, unpack_decode);
-    if (layer != NULL && (layer->decoder = open(search->unpack->alloc)) != NULL) {
-        layer->decoder->input = unpack_feed;
-        layer->decoder->user = layer;
-        layer->format = format;
-    } else {
-        unpack_fail(search, MESHSYNC_E_NO_MEMORY);
+    if (start.len > MSY_7Z_HEADER_BYTES && start.data[6] == 0) { /* The major version. */
+        layer->is_archive = true;
+        if ((layer = unpack_push_decoder(layer->search, msy_7z_open)) != NULL) {
+            layer->is_archive = true;
+        }
     }
 }
 
-static void unpack_pop(struct unpack_search *search)
+/* An entry with another method is stored as it is, or begins with a magic of its own. */
+static void unpack_open_zip_entry(struct unpack_layer *layer, meshsync_bytes start)
 {
-    struct unpack_layer *layer = &search->layers[--search->count];
-    if (layer->produce == NULL && search->status == MESHSYNC_OK) {
-        unpack_skip_member(layer, UINT64_MAX);
-        layer[-1].skip(layer - 1, layer->padding);
-    }
-    if (layer->decoder != NULL) {
-        layer->decoder->close(layer->decoder);
-    }
-    (void)ZSTD_freeDStream(layer->zstd);
-    unpack_release(search, layer->inflate, sizeof *layer->inflate);
-    unpack_release(search, layer->buffer, UNPACK_BUFFER_BYTES);
-}
-
-/* ---- Formats ---- */
-
-static meshsync_bytes unpack_peek_start(struct unpack_layer *layer)
-{
-    const meshsync_bytes ahead = layer->peek(layer, MSY_UNPACK_START_BYTES);
-    return msy_bytes(ahead.data, (size_t)unpack_min(ahead.len, MSY_UNPACK_START_BYTES));
-}
-
-static bool unpack_begins(meshsync_bytes bytes, const char *magic)
-{
-    return bytes.len >= strlen(magic) && memcmp(bytes.data, magic, strlen(magic)) == 0;
-}
-
-static bool unpack_is_tar(meshsync_bytes start)
-{
-    return start.len >= TAR_BLOCK_BYTES && memcmp(start.data + TAR_MAGIC_AT, "ustar", 5) == 0;
-}
-
-static bool unpack_is_zip(meshsync_bytes start)
-{
-    return start.len >= ZIP_HEADER_BYTES && unpack_begins(start, "PK\3\4");
-}
-
-static bool unpack_is_gzip(meshsync_bytes start)
-{
-    return unpack_begins(start, "\x1f\x8b\x08");
-}
-
-static bool unpack_is_zstd(meshsync_bytes start)
-{
-    const uint64_t magic = start.len >= 4 ? unpack_little_endian(start.data, 4) : 0;
-    return magic == ZSTD_MAGICNUMBER ||
-           (magic & ZSTD_MAGIC_SKIPPABLE_MASK) == ZSTD_MAGIC_SKIPPABLE_START;
-}
-
-static bool unpack_is_xz(meshsync_bytes start)
-{
-    return unpack_begins(start, MSY_XZ_MAGIC);
-}
-
-static bool unpack_is_bzip2(meshsync_bytes start)
-{
-    return unpack_begins(start, "BZh");
-}
-
-static bool unpack_is_7z(meshsync_bytes start)
-{
-    return unpack_begins(start, "7z\xbc\xaf\x27\x1c");
-}
-
-/* Each piece overlaps the next, so that the start of every file lies whole in one of them. */
-static void unpack_next_of_joined(struct unpack_layer *layer)
-{
-    const meshsync_bytes piece = layer->peek(layer, UNPACK_STEP_BYTES_MIN - ZIP_DESCRIPTOR_BYTES);
-    if (layer->search->unpack->has_wanted(piece)) {
-        unpack_fail(layer->search, MESHSYNC_E_EXISTS);
-    } else if (piece.len > MSY_UNPACK_START_BYTES) {
-        layer->skip(layer, piece.len - MSY_UNPACK_START_BYTES);
-    } else {
-        layer->format = UNPACK_DONE;
-    }
-}
-
-/* Any block that is no header may begin a file. That covers sparse files, files whose size is in a
- * pax record, and appended archives. */
-static void unpack_next_of_tar(struct unpack_layer *layer)
-{
-    const meshsync_bytes header = unpack_peek_start(layer);
-    char octal[TAR_SIZE_BYTES + 1] = "";
-    if (header.len < TAR_BLOCK_BYTES) {
-        layer->format = UNPACK_DONE;
+    if (start.len < ZIP_HEADER_BYTES || unpack_le16(start.data + ZIP_METHOD_AT) > ZIP_METHOD_MAX) {
         return;
     }
-    struct unpack_layer *member = unpack_is_tar(header) ? unpack_push(layer->search) : NULL;
-    if (member != NULL) {
-        const uint8_t *field = header.data + TAR_SIZE_AT;
-        memcpy(octal, field, TAR_SIZE_BYTES);
-        member->size = field[0] == 0x80 ? msy_get_be64(field + 4) : strtoull(octal, NULL, 8);
-        member->padding = (TAR_BLOCK_BYTES - member->size % TAR_BLOCK_BYTES) % TAR_BLOCK_BYTES;
-    } else if (layer->search->unpack->is_wanted(header)) {
-        unpack_fail(layer->search, MESHSYNC_E_EXISTS);
+    const uint8_t method = start.data[ZIP_METHOD_AT];
+    layer->is_archive = true;
+    layer = (start.data[ZIP_FLAGS_AT] & ZIP_IS_ENCRYPTED) != 0 ? NULL
+            : method == ZIP_DEFLATE || method == ZIP_DEFLATE64
+                ? unpack_push_inflate(layer->search, false)
+            : method == ZIP_LZMA ? unpack_push_decoder(layer->search, msy_zip_lzma_open)
+                                 : NULL;
+    if (layer != NULL) {
+        layer->input_at += ZIP_HEADER_BYTES + unpack_le16(start.data + ZIP_NAME_LEN_AT) +
+                           unpack_le16(start.data + ZIP_EXTRA_LEN_AT);
     }
-    layer->skip(layer, TAR_BLOCK_BYTES);
 }
 
-/* Passes an entry's extra fields, and returns the compressed size that they state, or `size`. */
-static uint64_t unpack_read_zip_extra(struct unpack_layer *layer, uint64_t len, uint64_t size)
+static const struct {
+    const char *magic;
+    void (*open)(struct unpack_layer *layer, meshsync_bytes start);
+} unpack_formats[UNPACK_FORMATS] = {
+    {"\x1f\x8b\x08", unpack_open_gzip},     {"BZh", unpack_open_bzip2},
+    {MSY_XZ_MAGIC, unpack_open_xz},         {"\x28\xb5\x2f\xfd", unpack_open_zstd},
+    {"7z\xbc\xaf\x27\x1c", unpack_open_7z}, {"PK\3\4", unpack_open_zip_entry}};
+
+/* A tar archive may follow a short file, as when two compressed streams were concatenated. */
+static bool unpack_has_tar_magic(meshsync_bytes start)
 {
-    meshsync_bytes field;
-    while (len >= 4 && (field = layer->peek(layer, 20)).len >= 20) {
-        const uint64_t field_len = unpack_min(4 + unpack_little_endian(field.data + 2, 2), len);
-        if (size == UINT32_MAX && field_len >= 20 &&
-            unpack_little_endian(field.data, 2) == ZIP_EXTRA_SIZES) {
-            size = unpack_little_endian(field.data + 12, 8);
-        }
-        layer->skip(layer, field_len);
-        len -= field_len;
-    }
-    layer->skip(layer, len);
-    return size;
+    const size_t len = (size_t)unpack_min(start.len, MSY_UNPACK_STREAM_BYTES + TAR_BLOCK_BYTES);
+    const uint8_t *found = len > 0 ? memmem(start.data, len - 1, "ustar", 5) : NULL;
+    return found != NULL && (found[5] == '\0' || found[5] == ' ');
 }
 
-/* Follows the local headers, since a zip file inside a stream cannot be read from its end. */
-static void unpack_next_of_zip(struct unpack_layer *layer)
+/* The oldest dialect of tar has no magic. */
+static bool unpack_has_tar_checksum(meshsync_bytes start)
 {
-    const meshsync_bytes header = layer->peek(layer, ZIP_HEADER_BYTES);
-    if (!unpack_is_zip(header)) { /* A descriptor, or the directory. */
-        const uint8_t *next = header.len > 1 ? memchr(header.data + 1, 'P', header.len - 1) : NULL;
-        if (header.len < ZIP_HEADER_BYTES || unpack_begins(header, "PK\1\2")) {
-            layer->format = UNPACK_DONE;
-        } else {
-            layer->skip(layer, next != NULL ? (size_t)(next - header.data) : header.len);
-        }
-        return;
+    char octal[TAR_CHECKSUM_BYTES + 1] = "";
+    unsigned long sum = 0;
+    if (start.len < TAR_BLOCK_BYTES) {
+        return false;
     }
-    const uint8_t flags = header.data[ZIP_FLAGS_AT];
-    const uint64_t method = unpack_little_endian(header.data + ZIP_METHOD_AT, 2);
-    const uint64_t extra_len = unpack_little_endian(header.data + ZIP_EXTRA_LEN_AT, 2);
-    uint64_t size = unpack_little_endian(header.data + ZIP_SIZE_AT, 4);
-    layer->skip(layer, ZIP_HEADER_BYTES + unpack_little_endian(header.data + ZIP_NAME_LEN_AT, 2));
-    size = unpack_read_zip_extra(layer, extra_len, size);
-    struct unpack_layer *member = unpack_push(layer->search);
-    if (member != NULL) {
-        member->is_open_ended = (flags & ZIP_HAS_DESCRIPTOR) != 0;
-        member->size = member->is_open_ended ? 0 : size;
-        member->format = (flags & ZIP_IS_ENCRYPTED) != 0 ? UNPACK_DONE
-                         : method == ZIP_DEFLATED        ? UNPACK_DEFLATED
-                                                         : UNPACK_NEW;
+    memcpy(octal, start.data + TAR_CHECKSUM_AT, TAR_CHECKSUM_BYTES);
+    for (size_t i = 0; i < TAR_BLOCK_BYTES; i++) {
+        sum += i - TAR_CHECKSUM_AT < TAR_CHECKSUM_BYTES ? ' ' : start.data[i];
     }
+    return sum == strtoul(octal, NULL, 8);
 }
 
-static void unpack_recognize(struct unpack_layer *layer)
+/* Recognizes tar, cpio (as text or binary), ar, rar and ISO 9660. A false match costs only time. */
+static bool unpack_starts_archive(meshsync_bytes start)
+{
+    return unpack_has_tar_magic(start) || unpack_has_tar_checksum(start) ||
+           unpack_has(start, 0, "07070") || unpack_has(start, 0, "\xc7\x71") ||
+           unpack_has(start, 0, "!<arch>\n") || unpack_has(start, 0, "Rar!\x1a\7") ||
+           unpack_has(start, 0x8001, "CD001");
+}
+
+/* ---- The search ---- */
+
+static const char *unpack_magic(const struct unpack_search *search, size_t index)
+{
+    return index < UNPACK_FORMATS ? unpack_formats[index].magic
+                                  : search->unpack->magics[index - UNPACK_FORMATS];
+}
+
+/* Returns the first offset where a magic may start, or `len`. It compares two bytes of each. */
+static size_t unpack_find(const struct unpack_search *search, const uint8_t *bytes, size_t len)
+{
+    unpack_lanes firsts[UNPACK_MAGICS], thirds[UNPACK_MAGICS];
+#pragma GCC unroll 16
+    for (size_t i = 0; i < UNPACK_MAGICS; i++) {
+        firsts[i] = (unpack_lanes){0} + (uint8_t)unpack_magic(search, i)[0];
+        thirds[i] = (unpack_lanes){0} + (uint8_t)unpack_magic(search, i)[2];
+    }
+    for (size_t at = 0; at < len; at += UNPACK_LANES) {
+        unpack_lanes first, third, hits = {0};
+        uint64_t halves[2];
+        memcpy(&first, bytes + at, sizeof first);
+        memcpy(&third, bytes + at + 2, sizeof third);
+#pragma GCC unroll 16
+        for (size_t i = 0; i < UNPACK_MAGICS; i++) {
+            hits |= (unpack_lanes)((first == firsts[i]) & (third == thirds[i]));
+        }
+        memcpy(halves, &hits, sizeof halves);
+        if ((halves[0] | halves[1]) != 0) {
+            const uint8_t *hit = memchr(halves, UINT8_MAX, sizeof halves);
+            return (size_t)unpack_min(at + (size_t)(hit - (const uint8_t *)halves), len);
+        }
+    }
+    return len;
+}
+
+static void unpack_examine(struct unpack_layer *layer)
 {
     struct unpack_search *search = layer->search;
-    const meshsync_bytes start = unpack_peek_start(layer);
-    layer->format = unpack_is_tar(start)   ? UNPACK_TAR
-                    : unpack_is_zip(start) ? UNPACK_ZIP
-                                           : UNPACK_DONE;
-    if (search->unpack->is_wanted(start)) {
-        unpack_fail(search, MESHSYNC_E_EXISTS);
-    } else if (unpack_is_gzip(start)) {
-        unpack_push_inflate(search, true);
-    } else if (unpack_is_zstd(start)) {
-        unpack_push_zstd(search);
-    } else if (unpack_is_xz(start)) {
-        unpack_push_decoder(search, msy_xz_open, UNPACK_NEW);
-    } else if (unpack_is_bzip2(start)) {
-        unpack_push_decoder(search, msy_bzip2_open, UNPACK_NEW);
-    } else if (unpack_is_7z(start)) {
-        layer->format = UNPACK_JOINED; /* Files that are not compressed follow the others. */
-        unpack_push_decoder(search, msy_7z_open, UNPACK_JOINED);
-    }
-}
-
-static void unpack_run(struct unpack_search *search)
-{
-    (void)unpack_push_buffer(search, unpack_read_file);
-    while (search->count > 0) {
-        struct unpack_layer *layer = &search->layers[search->count - 1];
-        switch (search->status == MESHSYNC_OK ? layer->format : UNPACK_DONE) {
-        case UNPACK_NEW: unpack_recognize(layer); break;
-        case UNPACK_TAR: unpack_next_of_tar(layer); break;
-        case UNPACK_ZIP: unpack_next_of_zip(layer); break;
-        case UNPACK_JOINED: unpack_next_of_joined(layer); break;
-        case UNPACK_DEFLATED:
-            layer->format = UNPACK_DONE;
-            unpack_push_inflate(search, false);
-            break;
-        case UNPACK_DONE: unpack_pop(search); break;
+    const meshsync_bytes start = unpack_bytes(layer, layer->at, MSY_UNPACK_START_BYTES);
+    const uint32_t count = search->count;
+    for (size_t i = 0; i < UNPACK_MAGICS; i++) {
+        const char *magic = unpack_magic(search, i);
+        if (start.data[1] != (uint8_t)magic[1] || !unpack_has(start, 0, magic)) {
+            continue;
+        }
+        if (i >= UNPACK_FORMATS) {
+            unpack_fail(search, search->unpack->is_wanted(start) ? MESHSYNC_E_EXISTS : MESHSYNC_OK);
+        } else if (layer->is_archive || layer->streams < UNPACK_STREAMS_MAX) {
+            unpack_formats[i].open(layer, start);
         }
     }
+    layer->streams += search->count - count;
+    layer->at += 1;
+}
+
+/* Advances to the next magic, or through the buffer. Returns false at the end of the search. */
+static bool unpack_advance(struct unpack_layer *layer)
+{
+    if (layer->at >= layer->limit && !layer->is_archive) {
+        return false;
+    }
+    while (layer->end - layer->at <= MSY_UNPACK_START_BYTES && !layer->has_ended) {
+        unpack_fill(layer);
+    }
+    const meshsync_bytes ahead = unpack_bytes(layer, layer->at, SIZE_MAX);
+    layer->is_archive = layer->is_archive || (layer->at == 0 && unpack_starts_archive(ahead));
+    const size_t len = ahead.len - (layer->has_ended ? 0 : MSY_UNPACK_START_BYTES);
+    const size_t found = unpack_find(layer->search, ahead.data, len);
+    layer->at += found;
+    if (found < len) {
+        unpack_examine(layer);
+    }
+    return len > 0;
 }
 
 meshsync_status msy_unpack_search(const struct msy_unpack *unpack, int file)
 {
-    uint8_t bytes[MSY_UNPACK_START_BYTES];
-    meshsync_bytes start = {bytes, 0};
+    struct unpack_search search = {.unpack = unpack, .file = file};
     struct stat about = {.st_size = 0};
-    /* Most files are no archives, and cost one read. */
-    (void)msy_fs_read_at(file, bytes, sizeof bytes, 0, &start.len);
-    const bool is_wanted = unpack->is_wanted(start);
-    const bool is_archive = unpack_is_tar(start) || unpack_is_zip(start) || unpack_is_gzip(start) ||
-                            unpack_is_zstd(start) || unpack_is_xz(start) ||
-                            unpack_is_bzip2(start) || unpack_is_7z(start);
-    msy_wipe(bytes, start.len);
-    if (is_wanted || !is_archive) {
-        return is_wanted ? MESHSYNC_E_EXISTS : MESHSYNC_OK;
-    }
-    struct unpack_search *search = msy_new(unpack->alloc, sizeof *search);
-    if (search == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
     (void)msy_fs_stat(file, &about);
-    search->unpack = unpack;
-    search->file = file;
-    search->done_bytes_max =
+    search.done_bytes_max =
         UNPACK_FREE_BYTES +
         unpack_min((uint64_t)about.st_size, INT64_MAX / UNPACK_RATIO_MAX) * UNPACK_RATIO_MAX;
-    unpack_run(search);
-    const meshsync_status status = search->status;
-    msy_free(unpack->alloc, search, sizeof *search);
-    return status;
+    (void)unpack_push(&search, unpack_read_file);
+    while (search.count > 0) {
+        if (search.status != MESHSYNC_OK || !unpack_advance(&search.layers[search.count - 1])) {
+            unpack_pop(&search);
+        }
+    }
+    return search.status;
 }

@@ -652,6 +652,9 @@ static meshsync_status push_steps(struct msy_wc_push *push, const char *path)
         status = status == MESHSYNC_OK ? push_check_tag(push, false, &is_free) : status;
     }
     status = status == MESHSYNC_OK ? push_scan(push) : status;
+    if (status == MESHSYNC_OK && call->space == NULL) { /* A refusal then leaves no space behind. */
+        status = msy_wc_scan_search(call, &push->edits.scan, &push->edits.files);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }

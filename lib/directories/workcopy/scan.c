@@ -18,6 +18,8 @@
 #include "system/file_writers.h"
 
 enum { SCAN_DEPTH_MAX = 200 }; /* Each level holds a descriptor. */
+/* More may not stay in the page cache between the search and the reading. */
+enum { SCAN_SEARCH_BYTES_MAX = 1 << 30 };
 
 struct scan_walk {
     struct msy_wc_call *call;
@@ -141,31 +143,65 @@ static meshsync_status scan_tick(void *call)
     return msy_wc_tick(call);
 }
 
+static int scan_open(const struct msy_wc_call *call, const struct msy_wc_scan *scan,
+                     const char *path)
+{
+    return msy_fs_open_user(scan->files.is_file ? call->place.parent_fd : scan->root_fd,
+                            scan->files.is_file ? call->place.name : path,
+                            O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+}
+
+static meshsync_status scan_search(struct msy_wc_call *call, const struct msy_wc_scan *scan,
+                                   int file, const char *path)
+{
+    char shown[MSY_WC_SHOWN_BYTES];
+    const char *problem = NULL;
+    const meshsync_status status =
+        msy_secrets_check_file(call->alloc, file, scan_tick, call, &problem);
+    return problem == NULL ? status
+                           : msy_fail(call->error, status, "%s %s, so nothing was pushed; %s",
+                                      msy_wc_show(path, shown), problem,
+                                      scan->files.is_file
+                                          ? "keep it in another way"
+                                          : "move it elsewhere, or list it in " MSY_WC_IGNORE_FILE);
+}
+
+meshsync_status msy_wc_scan_search(struct msy_wc_call *call, struct msy_wc_scan *scan,
+                                   const struct msy_wc_listing *files)
+{
+    struct msy_wc_entry entry;
+    meshsync_status status = MESHSYNC_OK;
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < files->count; i++) {
+        msy_wc_listing_at(files, i, &entry);
+        bytes += msy_secrets_bytes_read(entry.root.size);
+    }
+    scan->is_searched = bytes <= SCAN_SEARCH_BYTES_MAX;
+    for (uint32_t i = 0; scan->is_searched && status == MESHSYNC_OK && i < files->count; i++) {
+        msy_wc_listing_at(files, i, &entry);
+        if (entry.kind == MSY_CONTENT_FILE) {
+            const int file = scan_open(call, scan, entry.path);
+            status = file < 0 ? scan_fail(call, entry.path, errno)
+                              : scan_search(call, scan, file, entry.path);
+            msy_fs_close(file);
+        }
+        status = status == MESHSYNC_OK ? msy_wc_tick(call) : status;
+    }
+    return status;
+}
+
 meshsync_status msy_wc_scan_read(struct msy_wc_call *call, const struct msy_wc_scan *scan,
                                  enum msy_wc_sink sink, struct msy_wc_entry *entry,
                                  uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX])
 {
     struct stat about;
-    const bool is_file = scan->files.is_file;
-    const int file = msy_fs_open_user(is_file ? call->place.parent_fd : scan->root_fd,
-                                      is_file ? call->place.name : entry->path,
-                                      O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    const int file = scan_open(call, scan, entry->path);
     if (file < 0) {
         return scan_fail(call, entry->path, errno);
     }
-    const char *problem = NULL;
-    meshsync_status status =
-        sink != MSY_WC_NOWHERE
-            ? msy_secrets_check_file(call->alloc, file, scan_tick, call, &problem)
-            : MESHSYNC_OK;
-    if (problem != NULL) {
-        char shown[MSY_WC_SHOWN_BYTES];
-        msy_fs_close(file);
-        return msy_fail(call->error, status, "%s %s, so nothing was pushed; %s",
-                        msy_wc_show(entry->path, shown), problem,
-                        is_file ? "keep it in another way"
-                                : "move it elsewhere, or list it in " MSY_WC_IGNORE_FILE);
-    }
+    meshsync_status status = sink != MSY_WC_NOWHERE && !scan->is_searched
+                                 ? scan_search(call, scan, file, entry->path)
+                                 : MESHSYNC_OK;
     /* Further writes through a memory map may leave the file's times unchanged. */
     const bool is_open = msy_file_has_writers(file, false);
     /* The stamp also shows that no link has led to another file. */
@@ -453,6 +489,7 @@ meshsync_status msy_wc_scan(struct msy_wc_call *call, struct msy_wc_scan *scan)
     walk->scan = scan;
     walk->base = scan->base != NULL ? scan->base : &none;
     scan->root_fd = -1;
+    scan->is_searched = false;
     msy_buf_init(&scan->ignore, call->alloc, MSY_IGNORE_SETS_BYTES_MAX);
     msy_wc_phase(call, MESHSYNC_WORKCOPY_READING);
     meshsync_status status = scan_root(walk);

@@ -28,6 +28,7 @@ struct msy_wc_scan {
     struct msy_wc_listing withheld; /* See msy_wc_withhold(). `files` lacks these too. */
     int root_fd;
     bool exists;
+    bool is_searched;                 /* msy_wc_scan_search() has covered every file. */
     uint64_t nodes;                   /* Number of directories of nodes. */
     char node[MSY_WC_SHOWN_BYTES];    /* The first of them. */
     uint64_t specials;                /* Number of sockets, pipes and devices. */
@@ -37,6 +38,10 @@ struct msy_wc_scan {
 /* Scans call->place, whatever the selection. Call msy_wc_scan_fini() after a failure too. */
 meshsync_status msy_wc_scan(struct msy_wc_call *call, struct msy_wc_scan *scan);
 void msy_wc_scan_fini(struct msy_wc_scan *scan);
+/* Returns E_REFUSED if one of the scanned `files` has a secret key. If they are too large to be
+ * read twice, it leaves the search to msy_wc_scan_read(). */
+meshsync_status msy_wc_scan_search(struct msy_wc_call *call, struct msy_wc_scan *scan,
+                                   const struct msy_wc_listing *files);
 enum msy_wc_sink { MSY_WC_NOWHERE, MSY_WC_INTO_NODE, MSY_WC_INTO_STORAGE };
 /* Completes a scanned file's entry, and puts its bytes into the sink. Returns E_BUSY
  * if the file has changed since the scan, and E_REFUSED if a sink would get a secret key. */

@@ -419,8 +419,9 @@ static int clone_check_folder(struct clone *clone)
         if (bytes_from_json(json_array_get(omitted, i), &path) == NULL &&
             clone_lacks_key(clone, path.bytes)) {
             clone->code = cli_fail(sharing->ctx, MESHSYNC_E_NOT_FOUND,
-                                   "the copy lacks '%.*s', which the sharer could not read; "
-                                   "correct or ignore it there, and repeat both commands",
+                                   "the copy lacks '%.*s', which the sharer withheld as a secret "
+                                   "or could not read; its 'share' has named the cause: correct "
+                                   "or ignore the file there, and repeat both commands",
                                    (int)path.bytes.len, (const char *)path.bytes.data);
         }
         owned_bytes_fini(&path);
