@@ -15,13 +15,14 @@ def spaces(user):
 def test(checks):
     with Place("first-attempts") as place:
         ada = User(checks, place, "ada")
-        ada.must("-d", "other", "init")
-        key = (ada.home / "other/identity.key").read_bytes()
         for name, words in (("local", ()), ("stored", ("--to", ada.home / "storage"))):
-            ada.make({**TREE, "key": key}, name)
-            checks.that(ada.run("push", name, *words).code > 0 and name in spaces(ada),
+            ada.make(TREE, name)
+            ada.within = ("strace", "-fo", "/dev/null", "-P", ada.home / name / "a",
+                          "--trace=read,pread64", "--inject=read,pread64:error=EIO")
+            code = ada.run("push", name, *words).code
+            ada.within = ()
+            checks.that(code > 0 and name in spaces(ada),
                         f"the push of {name} fails after creating its space")
-            remove(ada.home / name / "key")
             ada.serve(name)[0].stop()
         ada.make(TREE, "shared")
         ada.within = ("strace", "-fo", "/dev/null", "-P", ada.home / "shared/.meshsync",
