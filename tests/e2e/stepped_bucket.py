@@ -17,6 +17,10 @@ from support import MESHNODE
 URL = "s3://team/data"
 
 
+def spare_of(name):
+    return "spare/" + name.replace("/", "-")
+
+
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
@@ -100,6 +104,12 @@ class Bucket(http.server.ThreadingHTTPServer):
 
     def names(self, prefix):
         return [name for name in self.objects if name.startswith(prefix)]
+
+    def lose(self, names):
+        """Deletes objects together with their spares."""
+        for name in names:
+            del self.objects[name]
+            self.objects.pop(spare_of(name), None)
 
     def size(self, prefix="packs/"):
         return sum(len(self.objects[name]) for name in self.names(prefix))

@@ -151,7 +151,7 @@ def pruned_history(checks, team):
     team.pull("after a merge", -8)
 
     prune = Actor(bucket, ada, "prune", "d", "--keep", "1", "--yes")
-    assert prune.run(until="PUT log/") and prune.run(1) and prune.run(until="PUT log/")
+    assert prune.run(until="PUT log/") and prune.run(1) and prune.run(until="PUT spare/log-")
     for number in range(FILES):  # The new version neither precedes nor follows the snapshot.
         ben.write(f"d/{number}", os.urandom(200))
     ben.must("push", "d", "--detach")

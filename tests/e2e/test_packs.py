@@ -8,7 +8,7 @@ import re
 import shutil
 import sys
 
-from stepped_bucket import URL, Actor, Bucket
+from stepped_bucket import URL, Actor, Bucket, spare_of
 from support import Place, main, until
 
 MIB = 1 << 20
@@ -171,8 +171,7 @@ def verifying(checks, bucket):
         ada.must("content", "verify", "d")
     before = set(bucket.names("log/"))
     ada.must("tag", "d", "v3", "--at", "main")
-    for name in set(bucket.names("log/")) - before:
-        del bucket.objects[name]
+    bucket.lose(set(bucket.names("log/")) - before)
     checks.that("lost changes" in ada.run("content", "verify", "d").err, "a lost envelope")
 
 
@@ -205,7 +204,8 @@ def small_objects(checks, bucket):
     bucket.archived = set()
 
     for name in bucket.names("keys/"):
-        flip(bucket, name, 40)
+        for copy in name, spare_of(name):
+            flip(bucket, copy, 40)
     heir = next(jobs)
     heir.must("init")
     for answer in (next(jobs).run("clone", key, "d"),
@@ -216,11 +216,12 @@ def small_objects(checks, bucket):
 
     ada.must("tag", "d", "late", "--at", "main")
     name = max(bucket.names("log/"))
-    flip(bucket, name, len(bucket.objects[name]) - 2)
+    for copy in name, spare_of(name):
+        flip(bucket, copy, len(bucket.objects[name]) - 2)
     answer = heir.run("storage", "repair", "d")
     checks.that(answer.code == 5 and name in answer.err and name in bucket.objects,
                 "a repair keeps the trace of changes that it lacks", answer)
-    del bucket.objects[name]
+    bucket.lose([name])
     heir.must("storage", "repair", "d")
 
 
@@ -249,7 +250,8 @@ def restored_backup(checks, bucket):
     ada.must("erase", "d", "files", "secret")
     bucket.objects |= backup
     ada.must("erase", "d")
-    checks.that(bucket.size() < 99999 and not set(bucket.names("log/")) & set(backup), "erased")
+    log = {*bucket.names("log/"), *bucket.names("spare/log-")}
+    checks.that(bucket.size() < 99999 and not log & set(backup), "erased")
     checks.that(pull_again(ada).code == 0 and ada.tree("d").keys() == {"kept"}, "the rest stays")
 
 
@@ -258,8 +260,7 @@ def keys_and_log(checks, bucket):
     ada, _, _ = pushed(bucket, {"a": noise(9000)})
     before = set(bucket.names("keys/"))
     key = re.search(r"msk1\S+", ada.must("share", "d", "--read-key", "jobs").out)[0]
-    for name in set(bucket.names("keys/")) - before:
-        del bucket.objects[name]
+    bucket.lose(set(bucket.names("keys/")) - before)
     for number, prefix in enumerate((None, "keys/", "log/")):
         job = bucket.machine(f"job{number}")
         bucket.archived.update(bucket.names(prefix) if prefix else ())
@@ -384,7 +385,7 @@ def undelivered(checks, bucket):
 
 
 def outdated_repair(checks, bucket):
-    """A repair keeps an intact envelope whose base or key is lost, and deletes mere noise."""
+    """A repair keeps an intact envelope whose base or key is lost."""
     ada, bob, ticket = pushed(bucket, {"a": noise(9000)})
     cy = bucket.machine("cy")
     for member in bob, cy:
@@ -399,16 +400,14 @@ def outdated_repair(checks, bucket):
         lost = set(bucket.names(prefix)) - before
         bob.write("d/a", noise(9000))
         bob.must("push", "d")
-        for name in lost:
-            del bucket.objects[name]
+        bucket.lose(lost)
         kept = set(bucket.names("log/"))
         answer = ada.run("storage", "repair", "d")
         checks.that(answer.code == 5 and kept <= bucket.objects.keys(), f"lost {prefix}", answer)
         bob.must("storage", "sync", "d")
-        bucket.objects[junk := f"log/{'0' * 40}h00000000"] = noise(999)
         ada.must("storage", "repair", "d")
         ada.must("pull", "d", "--at", "main")
-        checks.that(ada.tree("d") == bob.tree("d") and junk not in bucket.objects, "repaired")
+        checks.that(ada.tree("d") == bob.tree("d"), "repaired")
         if prefix == "log/":
             ada.must("access", "grant", "d", bob.must("id", "--json").one()["id"], "admin")
         bob.must("pull", "d")

@@ -272,10 +272,10 @@ def losses(checks, team):
     fails(checks, ben.run("push", "images"), 1, "train/0.jpg")
     ada.must("push", "images")
     team.pulls(team.job, team.first)
-    before = set((team.disk / "log").iterdir())
+    before = set(team.disk.glob("*/*h00000000"))  # The envelopes and their spares.
     edit(ada, "new")
     ada.must("push", "images")
-    for path in set((team.disk / "log").iterdir()) - before:
+    for path in set(team.disk.glob("*/*h00000000")) - before:
         path.write_bytes(path.read_bytes()[:-1])
     for machine in (ben, team.job):
         answer = machine.run("pull", "images", "--at", "main")
@@ -382,10 +382,12 @@ def hidden_versions(checks, team, server):
     for name in ("secret", "kept"):
         ada.write(f"scans/{name}", os.urandom(SIZE))
     ada.must("push", "scans", "--to", "s3://team/scans")
-    for name in (*server.list("scans/packs/"), *server.list("scans/index/")):
+    for name in (*server.list("scans/packs/"), *server.list("scans/index/"),
+                 *server.list("scans/spare/log-")):
         server.delete(name)
     ada.must("push", "scans")
-    old = {name for kind in ("packs", "index", "log") for name in server.versions(f"scans/{kind}/")}
+    old = {name for kind in ("packs/", "index/", "log/", "spare/log-")
+           for name in server.versions(f"scans/{kind}")}
     checks.that(old - set(server.list("scans/")), "some versions are hidden")
     ada.must("erase", "scans", "files", "secret")
     checks.equal(old & set(server.versions("scans/")), set(), "no old version remains")
@@ -446,7 +448,7 @@ def bucket(checks, team):
 
         # The prune deletes Ben's new pack, because it cannot see his envelope yet.
         wanted = edit(ben, "new")
-        proxy.inject(prune_first, when=lambda r: r.method == "PUT" and "/log/" in r.target)
+        proxy.inject(prune_first, when=lambda r: r.method == "PUT" and "/spare/log-" in r.target)
         ben.must("push", "images")
         checks.that(any("/retired/" in r.target for r in proxy.requests), "the prune has run")
         team.pulls(job, wanted, pin_of=ben)

@@ -126,7 +126,7 @@ def visits(node):
 
 def by_storage(scene, checks):
     disk, (restored, _, _, unwanted, _) = storage_of(scene)
-    for name in "log", "keys":
+    for name in "log", "keys", "spare":
         shutil.rmtree(f"{disk}/{name}")
     do(restored, "storage", "repair", "s")
     checks.that(not visits(unwanted), "a storage: an older ticket gets no key")

@@ -16,6 +16,7 @@ from stepped_bucket import URL, Actor, Bucket
 from support import Place, main, until
 
 PRUNE = "prune", "d", "--keep", "1", "--grace", "0s", "--yes"
+ENVELOPE = "PUT spare/log-"  # Its first request. From then on, a prune sees its changes.
 
 
 class Team:
@@ -163,8 +164,8 @@ def first_snapshot(team):
     """The log is replaced while the snapshot is on its way, as a push does at every eighth
     envelope. Only that replacement has the history of the new version."""
     team.begin()
-    push = after(team.push(), "PUT log/")
-    prune = after(team.prune(), "PUT log/", "PUT log/")
+    push = after(team.push(), ENVELOPE)
+    prune = after(team.prune(), ENVELOPE, ENVELOPE)
     team.end_with_jobs("the history moves to a later envelope", push, team.compact(), prune)
 
 
@@ -174,18 +175,18 @@ def reused_packs(team):
         team.begin()
         push = after(team.push(), "PUT index/")
         prune = after(team.prune(), "DELETE packs/")
-        after(push, "PUT log/", "LIST retired/")
+        after(push, ENVELOPE, "LIST retired/")
         after(prune, deleting)
         team.end_with_jobs(f"a push lists the markers before {deleting}", push, prune)
 
     team.begin()
-    push = after(team.push(), "PUT log/", "LIST retired/", "LIST packs/")
+    push = after(team.push(), ENVELOPE, "LIST retired/", "LIST packs/")
     team.end_with_jobs("a whole prune runs between two listings", team.prune(), push)
 
     team.begin()
     push = after(team.push(), "PUT index/")
     first = after(team.prune(), "DELETE packs/")
-    after(push, "PUT log/", "PUT packs/")
+    after(push, ENVELOPE, "PUT packs/")
     second = after(team.prune(team.dan), "DELETE packs/")
     team.end_with_jobs("two prunes know different references", first, push, second)
 
@@ -193,20 +194,20 @@ def reused_packs(team):
 def log_races(team):
     """The prune's second envelope is its snapshot, from which no job can compute the version."""
     team.begin()
-    push = after(team.push(), "PUT log/")
-    prune = after(team.prune(), "PUT log/", "PUT log/", "DELETE log/")
+    push = after(team.push(), ENVELOPE)
+    prune = after(team.prune(), ENVELOPE, ENVELOPE, "DELETE log/")
     team.end_with_jobs("a push follows the prune's last read", push, prune)
 
     team.begin()
-    push = after(team.push(), "PUT log/", "LIST log/")
-    prune = after(team.prune(), "PUT log/", "PUT log/")
+    push = after(team.push(), ENVELOPE, "LIST log/")
+    prune = after(team.prune(), ENVELOPE, ENVELOPE)
     team.end_with_jobs("a snapshot falls between an envelope and its read", prune, push)
 
     team.begin()
-    push = after(team.push(), "PUT log/")
-    prune = after(team.prune(), "PUT log/", "PUT log/")
+    push = after(team.push(), ENVELOPE)
+    prune = after(team.prune(), ENVELOPE, ENVELOPE)
     push.run()
-    after(prune, "PUT log/", "LIST log/").kill()
+    after(prune, ENVELOPE, "LIST log/").kill()
     team.end_with_jobs("another member compacts what a killed prune leaves", team.compact())
 
 
@@ -225,7 +226,7 @@ def snapshot_during_a_commit(team):
     member.must("storage", "sync", "d")
     team.fill(team.ada, "newer")
     team.ada.must("push", "d")
-    prune = after(team.prune(), "PUT log/", "PUT log/")
+    prune = after(team.prune(), ENVELOPE, ENVELOPE)
     member.run("storage", "sync", "d")  # Otherwise it would install the snapshot, and refuse.
     prune.run()
     member.run("storage", "sync", "d")
@@ -241,8 +242,8 @@ def pushes_beside_a_snapshot(team):
     makes the log long enough to be replaced again."""
     for _ in range(2):  # The second snapshot replaces the first.
         team.begin()
-        pushes = [after(team.push(member), "PUT log/") for member in (team.bob, team.cy)]
-        prune = after(team.prune(), "PUT log/", "PUT log/")
+        pushes = [after(team.push(member), ENVELOPE) for member in (team.bob, team.cy)]
+        prune = after(team.prune(), ENVELOPE, ENVELOPE)
         team.end_with_jobs("pushes beside a snapshot", *pushes, prune)
 
 
@@ -250,13 +251,13 @@ def tag_races(team):
     for option in "--at", "--as":
         team.begin_old()
         prune, tagger = team.prune(), team.tagger(option)
-        assert prune.run(until="PUT log/")
+        assert prune.run(until=ENVELOPE)
         tagger.run()
         team.end_old(f"a tag {option} keeps its version", tagger, prune, fails=False)
 
     team.begin_old()
     prune, tagger = team.prune(), team.tagger()
-    assert tagger.run(until="PUT log/") and prune.run(until="DELETE packs/")
+    assert tagger.run(until=ENVELOPE) and prune.run(until="DELETE packs/")
     tagger.run()
     team.end_old("the tagger obeys markers", tagger, prune, fails=False)
 
@@ -270,7 +271,7 @@ def tag_races(team):
         team.begin_old()
         team.dan.write("d/weights", "edited" if is_edited else team.old_files["weights"])
         prune, tagger = team.prune(), team.tagger()
-        assert tagger.run(until="PUT log/")
+        assert tagger.run(until=ENVELOPE)
         prune.run()
         tagger.run()
         team.dan.write("d/weights", team.old_files["weights"])

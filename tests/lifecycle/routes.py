@@ -122,7 +122,7 @@ class Storage(Route):
         self.world.founder.cli(f"storage add lab {self.objects.url}")
 
     def save(self) -> None:
-        for kind in KINDS if isinstance(self.objects, Prefix) else ():
+        for kind in (*KINDS, "spare") if isinstance(self.objects, Prefix) else ():
             Path("shared-disk/copy", kind).mkdir(parents=True)
             for name in self.objects.list(kind):
                 Path("shared-disk/copy", name).write_bytes(self.objects.get(name))

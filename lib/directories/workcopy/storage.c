@@ -18,6 +18,7 @@
 #include "storage/pack_format.h"
 #include "storage/pack_tags.h"
 #include "storage/packs.h"
+#include "storage/spare.h"
 #include "storage/state.h"
 #include "storage/storage_time.h"
 #include "workcopy/manifest.h"
@@ -563,6 +564,10 @@ meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
         status = status == MESHSYNC_OK ? msy_wc_storage_supply(call, files) : status;
     }
     status = status == MESHSYNC_OK ? storage_publish(call) : status;
+    /* A first push adds the storage before anything shows that the space is a pushed path. */
+    if (status == MESHSYNC_OK && call->pin.storage[0] == '\0') {
+        status = msy_spares_renew(storage->session, call->error);
+    }
     if (status == MESHSYNC_OK &&
         (call->report->created != 0 || delivery->has_backlog || storage->is_prepared)) {
         confirmed = delivery->version->ref.name;
@@ -629,9 +634,13 @@ meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
                                               storage_revive, call};
     meshsync_status status = storage_publish(call);
     status =
+        status == MESHSYNC_OK ? msy_storage_recall(call->storage.session, call->error) : status;
+    status = status == MESHSYNC_OK ? msy_wc_summary_check_log(call, call->storage.packs) : status;
+    status =
         status == MESHSYNC_OK ? msy_packs_prune(call->storage.packs, &pruning, &pruned) : status;
     call->report->bytes += pruned.freed_bytes;
     status = status == MESHSYNC_OK ? storage_compact(call) : status;
+    status = status == MESHSYNC_OK ? msy_spares_renew(call->storage.session, call->error) : status;
     status = status == MESHSYNC_OK ? msy_wc_summary_renew(call, NULL, true) : status;
     if (status == MESHSYNC_OK && pruned.wait_ms > 0) {
         msy_wc_note(call,

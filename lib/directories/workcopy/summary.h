@@ -88,6 +88,8 @@ meshsync_status msy_wc_summary_write(struct msy_wc_call *call, struct msy_packs 
                                      const char *pushed, bool adds_all);
 /* The same for call->storage. A failure is only a note, unless the call was cancelled. */
 meshsync_status msy_wc_summary_renew(struct msy_wc_call *call, const char *pushed, bool adds_all);
+/* After a read, returns E_STORE_CORRUPT if the summary has a version that the log has lost. */
+meshsync_status msy_wc_summary_check_log(struct msy_wc_call *call, struct msy_packs *packs);
 
 /* ---- summary_read.c ---- */
 

@@ -206,6 +206,30 @@ static meshsync_status summary_read_old(struct summary_writer *writer)
     return MESHSYNC_OK;
 }
 
+/* A root follows the envelopes of its heads, whose records only an erasure or an exclusion removes.
+ * It is the last trace of those versions if the log has lost them. */
+static meshsync_status summary_check_old(struct summary_writer *writer)
+{
+    const struct msy_wc_summary *old = &writer->old;
+    const bool may_be_removed = old->erasures < writer->basis.erasures ||
+                                (old->access != writer->basis.access && writer->basis.has_excluded);
+    for (uint32_t i = 0; !may_be_removed && i < old->heads.count; i++) {
+        const meshsync_status status =
+            msy_wc_version_get(writer->call, old->heads.ids[i], &writer->version);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            return msy_fail(writer->call->error, MESHSYNC_E_STORE_CORRUPT,
+                            "the storage's log has lost version %s; let the member who pushed last "
+                            "push or sync; to give it up, move the objects " MSY_SUMMARY_ROOTS
+                            "* out of the storage",
+                            old->heads.ids[i]);
+        }
+        if (status != MESHSYNC_OK && !msy_wc_is_unusable(status)) {
+            return status;
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 static uint64_t summary_stamp(const struct msy_pack *object)
 {
     return msy_get_be64(object->id + MSY_STORAGE_KEY_ID_BYTES) ^ object->bytes ^
@@ -567,8 +591,11 @@ static meshsync_status summary_write(struct summary_writer *writer)
     struct msy_summary_objects *objects = writer->objects;
     const struct msy_summary_root *root = &writer->root;
     msy_wc_chapters_init(&writer->chapters, objects);
-    meshsync_status status = writer->repairs ? MESHSYNC_OK : summary_read_old(writer);
-    status = status == MESHSYNC_OK ? summary_describe(writer) : status;
+    if (writer->repairs) {
+        memset(&writer->old, 0, sizeof writer->old);
+        writer->is_own = writer->is_true = false;
+    }
+    meshsync_status status = summary_describe(writer);
     status = status == MESHSYNC_OK ? summary_read_tags(writer) : status;
     status = status == MESHSYNC_OK ? summary_plan(writer) : status;
     status = status == MESHSYNC_OK ? summary_carry(writer) : status;
@@ -631,7 +658,11 @@ static meshsync_status summary_replace(struct summary_writer *writer)
     for (uint32_t i = 1; i < objects->roots.end; i++) {
         objects->roots.items[i].is_chosen = true;
     }
-    status = is_due ? summary_write(writer) : summary_list_objects(writer);
+    status = summary_read_old(writer);
+    status = status == MESHSYNC_OK && objects->current == 0 ? summary_check_old(writer) : status;
+    if (status == MESHSYNC_OK) {
+        status = is_due ? summary_write(writer) : summary_list_objects(writer);
+    }
     return status == MESHSYNC_OK ? msy_summary_delete_chosen(objects) : status;
 }
 
@@ -678,4 +709,45 @@ meshsync_status msy_wc_summary_renew(struct msy_wc_call *call, const char *pushe
     }
     msy_error_clear(call->error);
     return MESHSYNC_OK;
+}
+
+static meshsync_status summary_find_basis(struct summary_writer *writer)
+{
+    const meshsync_status status =
+        msy_summary_basis(writer->packs->storage, &writer->basis, writer->call->error);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status summary_check_listed(struct summary_writer *writer)
+{
+    meshsync_status status = msy_summary_open(writer->packs, &writer->objects);
+    status =
+        status == MESHSYNC_OK ? msy_summary_list(writer->objects, &writer->objects->roots) : status;
+    if (status != MESHSYNC_OK || writer->objects->current != 0) {
+        return status;
+    }
+    status = summary_read_old(writer);
+    /* The root may be newer than the last read of the log. */
+    status = status == MESHSYNC_OK ? msy_storage_read(writer->packs->storage, writer->call->error)
+                                   : status;
+    status = status == MESHSYNC_OK ? summary_find_basis(writer) : status;
+    return status == MESHSYNC_OK ? summary_check_old(writer) : status;
+}
+
+meshsync_status msy_wc_summary_check_log(struct msy_wc_call *call, struct msy_packs *packs)
+{
+    struct summary_writer *writer = msy_new(call->alloc, sizeof *writer);
+    if (writer == NULL) {
+        return msy_wc_no_memory(call);
+    }
+    writer->call = call;
+    writer->packs = packs;
+    meshsync_status status = summary_find_basis(writer);
+    if (status == MESHSYNC_OK && writer->basis.has_roots) {
+        status = summary_check_listed(writer);
+    }
+    msy_summary_root_fini(&writer->root);
+    msy_summary_close(writer->objects);
+    msy_free(call->alloc, writer, sizeof *writer);
+    return status;
 }

@@ -9,6 +9,7 @@
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "node/other_members.h"
+#include "storage/storage.h"
 
 struct evacuation {
     struct msy_content_call call;
@@ -71,6 +72,16 @@ static meshsync_status evacuate_check_files(struct evacuation *own, bool is_read
     return status;
 }
 
+/* A spare may have the only record of a version. */
+static meshsync_status evacuate_recall(struct evacuation *own)
+{
+    struct msy_storage *storage = NULL;
+    meshsync_status status = msy_storage_open(own->call.space, NULL, &storage, &own->cause);
+    status = status == MESHSYNC_OK ? msy_storage_recall(storage, &own->cause) : status;
+    msy_storage_close(storage);
+    return status;
+}
+
 static meshsync_status evacuate_run(struct evacuation *own, meshsync_space *handle)
 {
     const meshsync_content_options changes = {
@@ -78,6 +89,7 @@ static meshsync_status evacuate_run(struct evacuation *own, meshsync_space *hand
     const meshsync_content_options files = {.size = sizeof files,
                                             .flags = MESHSYNC_STORAGE_RECEIVE};
     meshsync_status status = meshsync_storage_sync(handle, &changes, &own->cause);
+    status = status == MESHSYNC_OK ? evacuate_recall(own) : status;
     const bool is_read = status == MESHSYNC_OK;
     if (is_read && evacuate_has_handed_over(handle)) {
         status = meshsync_content_set_rules(handle, NULL, 0, &own->cause);

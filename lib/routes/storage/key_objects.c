@@ -7,6 +7,7 @@
 #include "storage/backend.h"
 #include "storage/key_rules.h"
 #include "storage/key_seal.h"
+#include "storage/spare.h"
 #include "storage/storage_time.h"
 
 enum {
@@ -323,6 +324,20 @@ static meshsync_status grant_open(struct grant_reader *reader, struct msy_envelo
     return status;
 }
 
+/* Replaces a damaged object in the reader with its spare, if that can be read. */
+static meshsync_status grant_use_spare(struct grant_reader *reader, const char *name,
+                                       meshsync_error *error)
+{
+    char spare[MSY_SPARE_NAME_BYTES];
+    uint64_t bytes = 0;
+    meshsync_status status = msy_spare_size(reader->storage, name, &bytes, error);
+    if (status == MESHSYNC_OK && bytes > 0 && bytes <= GRANT_BYTES_MAX) {
+        status = msy_storage_get(reader->storage, msy_spare_name(name, spare), 0, (size_t)bytes,
+                                 &reader->object, error);
+    }
+    return status;
+}
+
 static meshsync_status grant_fetch(struct grant_reader *reader, struct msy_known_grant *known,
                                    bool *changed, meshsync_error *error)
 {
@@ -334,6 +349,9 @@ static meshsync_status grant_fetch(struct grant_reader *reader, struct msy_known
         storage->state->archived_keys = *error; /* Another object may have the same keys. */
         msy_error_clear(error);
         return MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_OK && !grant_is_intact(reader, known)) {
+        status = grant_use_spare(reader, name, error);
     }
     if (status != MESHSYNC_OK) {
         *changed = true;
@@ -367,6 +385,12 @@ static meshsync_status grant_listed(void *listing, const char *name, uint64_t by
                    msy_name_unhex(name + 5, known.id, sizeof known.id)
                ? msy_buf_append(listing, &known, sizeof known)
                : MESHSYNC_OK;
+}
+
+static meshsync_status grant_listed_spare(void *listing, const char *spare, uint64_t bytes)
+{
+    char name[MSY_LOG_NAME_BYTES];
+    return msy_spare_original(spare, name) ? grant_listed(listing, name, bytes) : MESHSYNC_OK;
 }
 
 /* A ticket may open the objects that were read before this node had it. */
@@ -506,12 +530,14 @@ static meshsync_status grant_describe(struct grant_reader *reader, struct msy_ti
     return status;
 }
 
+/* The listed objects from `first_spare` on are spares. */
 static meshsync_status grant_search(struct grant_reader *reader, const meshsync_cold_tier *backend,
-                                    struct msy_ticket *ticket, meshsync_error *error)
+                                    size_t first_spare, struct msy_ticket *ticket,
+                                    meshsync_error *error)
 {
     const struct msy_known_grant *listed = (const void *)reader->listed.data;
     const struct msy_known_grant *damaged = NULL;
-    char name[GRANT_NAME_BYTES] = "";
+    char name[GRANT_NAME_BYTES] = "", spare[MSY_SPARE_NAME_BYTES];
     meshsync_status status = MESHSYNC_E_END;
     bool has_archived = false;
     for (size_t i = 0; i < reader->listed.len / sizeof *listed && status == MESHSYNC_E_END; i++) {
@@ -519,8 +545,9 @@ static meshsync_status grant_search(struct grant_reader *reader, const meshsync_
         msy_buf_reset(&reader->object);
         status = len > 0 ? msy_buf_reserve(&reader->object, len) : MESHSYNC_E_END;
         if (status == MESHSYNC_OK) {
-            status = msy_backend_read(backend, grant_name(&listed[i], name), 0, reader->object.data,
-                                      &len, error);
+            (void)grant_name(&listed[i], name);
+            status = msy_backend_read(backend, i < first_spare ? name : msy_spare_name(name, spare),
+                                      0, reader->object.data, &len, error);
         }
         reader->object.len = status == MESHSYNC_OK ? len : 0;
         damaged = grant_is_intact(reader, &listed[i]) ? damaged : &listed[i];
@@ -559,7 +586,13 @@ meshsync_status msy_keys_find_space(struct msy_alloc *alloc, const meshsync_cold
     if (status == MESHSYNC_OK) {
         status = backend->list(backend->user, "keys/", grant_listed, &reader.listed, error);
     }
-    status = status == MESHSYNC_OK ? grant_search(&reader, backend, ticket, error) : status;
+    const size_t first_spare = reader.listed.len / sizeof(struct msy_known_grant);
+    if (status == MESHSYNC_OK) {
+        status =
+            backend->list(backend->user, MSY_SPARE_KEYS, grant_listed_spare, &reader.listed, error);
+    }
+    status =
+        status == MESHSYNC_OK ? grant_search(&reader, backend, first_spare, ticket, error) : status;
     grant_reader_fini(&reader);
     return status;
 }

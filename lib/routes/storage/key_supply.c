@@ -8,7 +8,7 @@
 #include "storage/marker.h"
 
 /* A new node makes one request for each key object. */
-enum { SUPPLY_SPARE_OBJECTS_MAX = 16 };
+enum { SUPPLY_REDUNDANT_OBJECTS_MAX = 16 };
 
 struct supply {
     struct msy_storage *storage;
@@ -230,13 +230,13 @@ meshsync_status msy_keys_compact(struct msy_storage *storage, meshsync_error *er
     const struct msy_storage_state *state = storage->state;
     const struct msy_buf *grants = &state->ledger.grants;
     const size_t parties = state->audience.parties.len / sizeof(struct msy_party);
-    size_t count = 0, spare = 0;
+    size_t count = 0, redundant = 0;
     /* A guest's objects would not prove to others that the guest itself came in time. */
     for (struct msy_grant_cursor at = {0}; state->view.admin && msy_grant_next(grants, &at);
          count++) {
-        spare += supply_replaces(storage, &at.manifest) ? 1 : 0;
+        redundant += supply_replaces(storage, &at.manifest) ? 1 : 0;
     }
-    if (spare <= SUPPLY_SPARE_OBJECTS_MAX + parties / MSY_ENVELOPE_RECIPIENTS_MAX) {
+    if (redundant <= SUPPLY_REDUNDANT_OBJECTS_MAX + parties / MSY_ENVELOPE_RECIPIENTS_MAX) {
         return MESHSYNC_OK;
     }
     meshsync_status status = supply_run(storage, true, error);

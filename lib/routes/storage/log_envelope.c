@@ -5,6 +5,7 @@
 #include "bucket/bucket.h"
 #include "log/log.h"
 #include "storage/key_rules.h"
+#include "storage/spare.h"
 
 /* The first request gets a small envelope whole, and the preface of a large one. */
 enum { TAKE_FIRST_BYTES = 128 << 10 };
@@ -36,7 +37,7 @@ static uint64_t take_size(const struct msy_known_envelope *known)
 static meshsync_status take_download(struct msy_log_reader *reader, uint64_t offset)
 {
     struct msy_log_name name = reader->known->name;
-    char text[MSY_LOG_NAME_BYTES];
+    char text[MSY_LOG_NAME_BYTES], spare[MSY_SPARE_NAME_BYTES];
     const uint32_t part = (uint32_t)(offset / MSY_LOG_PART_BYTES);
     const uint64_t within = offset % MSY_LOG_PART_BYTES, left = take_size(reader->known) - offset;
     const uint64_t most = offset == 0 ? TAKE_FIRST_BYTES : MSY_LOG_PART_BYTES - within;
@@ -46,7 +47,8 @@ static meshsync_status take_download(struct msy_log_reader *reader, uint64_t off
     msy_log_name_write(&name, text);
     reader->window_at = offset;
     const meshsync_status status =
-        msy_storage_get(reader->storage, text, within, len, &reader->window, reader->error);
+        msy_storage_get(reader->storage, reader->reads_spare ? msy_spare_name(text, spare) : text,
+                        within, len, &reader->window, reader->error);
     if (status == MESHSYNC_E_NOT_FOUND) {
         const bool is_listed = msy_get_be64(reader->known->bytes) >= take_size(reader->known);
         reader->fault =
@@ -263,11 +265,51 @@ static meshsync_status take_run(struct msy_log_reader *reader,
     return status;
 }
 
+static bool take_is_broken(const struct msy_log_reading *reading)
+{
+    return reading->result == MSY_TAKE_DAMAGED || reading->result == MSY_TAKE_VANISHED ||
+           reading->result == MSY_TAKE_ABANDONED;
+}
+
+/* If the spare is no better, the original's result stands. */
+static meshsync_status take_spare(struct msy_log_reader *reader,
+                                  const struct msy_known_envelope *known,
+                                  struct msy_log_reading *reading)
+{
+    struct msy_known_envelope spare = *known;
+    char name[MSY_LOG_NAME_BYTES];
+    uint64_t head_bytes = 0;
+    msy_log_name_write(&known->name, name);
+    meshsync_status status = msy_spare_size(reader->storage, name, &head_bytes, reader->error);
+    if (status != MESHSYNC_OK || head_bytes == 0) {
+        return status;
+    }
+    msy_put_be64(spare.head_bytes, head_bytes);
+    msy_put_be64(spare.bytes, take_size(&spare));
+    reader->reads_spare = true;
+    status = take_run(reader, &spare, reading, true);
+    reader->reads_spare = false;
+    reader->known = known;
+    reading->is_from_spare = !take_is_broken(reading);
+    return status != MESHSYNC_OK || reading->is_from_spare ? status
+                                                           : take_run(reader, known, reading, true);
+}
+
 meshsync_status msy_log_reader_take(struct msy_log_reader *reader,
                                     const struct msy_known_envelope *known,
                                     struct msy_log_reading *reading)
 {
-    return take_run(reader, known, reading, true);
+    meshsync_status status = take_run(reader, known, reading, true);
+    reading->is_from_spare = false;
+    /* A node that has applied the envelope replaces it from its own store. */
+    if (status == MESHSYNC_OK && take_is_broken(reading) && known->name.is_head != 0 &&
+        (known->flags & MSY_KNOWN_APPLIED) == 0) {
+        status = take_spare(reader, known, reading);
+    }
+    if (reading->result == MSY_TAKE_DAMAGED && reading->note.len == 0) {
+        reading->may_have_news |= msy_storage_is_pushed(reader->storage);
+    }
+    return status;
 }
 
 meshsync_status msy_log_reader_peek(struct msy_log_reader *reader,

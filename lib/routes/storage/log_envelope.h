@@ -22,6 +22,7 @@ enum msy_log_result {
 struct msy_log_reading {
     enum msy_log_result result;
     bool has_redactions, is_plain;
+    bool is_from_spare;  /* The original is damaged, or has lost a part. */
     bool may_have_news;  /* Its note shows changes that this node lacks, or it cannot tell. */
     uint8_t sender[32];  /* Verified only if there is a note. */
     struct msy_buf note; /* An encoded struct msy_log_note, or empty. */
@@ -36,6 +37,7 @@ struct msy_log_reader {
     struct msy_log_note note;
     struct msy_buf window; /* The downloaded bytes from `window_at` on. */
     uint64_t window_at;
+    bool reads_spare;
     enum msy_log_result fault; /* Why the download has ended, if the storage has answered. */
     meshsync_status full;      /* The status behind MSY_TAKE_FULL. */
     meshsync_error *error;

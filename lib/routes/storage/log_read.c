@@ -355,7 +355,8 @@ static void scan_judge(const struct log_scan *scan, size_t index)
     if (reading->result == MSY_TAKE_APPLIED || reading->result == MSY_TAKE_ABANDONED ||
         (reading->result == MSY_TAKE_UNFINISHED && sender != NULL && sender->is_excluded &&
          msy_get_be64(scan->known[index].erasures) < scan->storage->erasures)) {
-        *flags = MSY_KNOWN_APPLIED | MSY_KNOWN_SETTLED | (reading->is_plain ? MSY_KNOWN_PLAIN : 0);
+        *flags = MSY_KNOWN_APPLIED | MSY_KNOWN_SETTLED | (reading->is_plain ? MSY_KNOWN_PLAIN : 0) |
+                 (reading->is_from_spare ? MSY_KNOWN_DAMAGED : 0);
     } else if (reading->result == MSY_TAKE_UNREAD || scan->known[index].name.is_head == 0) {
         return;
     } else if ((*flags & MSY_KNOWN_APPLIED) != 0) {

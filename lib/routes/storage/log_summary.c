@@ -193,8 +193,7 @@ meshsync_status msy_summary_basis(struct msy_storage *storage, struct msy_summar
     const struct msy_known_envelope *known = (const void *)state->ledger.envelopes.data;
     struct msy_relay_view *view = &state->view;
     struct msy_storage_place place;
-    if (!state->is_current || !state->has_read || state->unusable.status != MESHSYNC_OK ||
-        !storage->may_delete) {
+    if (!state->is_current || !state->has_read || state->unusable.status != MESHSYNC_OK) {
         return MESHSYNC_E_END;
     }
     *basis = (struct msy_summary_basis){.has_roots = state->has_summary};
@@ -212,7 +211,8 @@ meshsync_status msy_summary_basis(struct msy_storage *storage, struct msy_summar
         basis->erasures = view->erasures;
         basis->has_excluded = msy_store_has_excluded(view->log.txn);
         /* Only the log can send a job on to a storage that has moved. */
-        status = view->erasing || view->tags.len > 0 || strcmp(place.url, state->place.url) != 0
+        status = !storage->may_delete || view->erasing || view->tags.len > 0 ||
+                         strcmp(place.url, state->place.url) != 0
                      ? MESHSYNC_E_END
                      : status;
     }
@@ -288,6 +288,7 @@ meshsync_status msy_summary_verify(struct msy_storage *storage, meshsync_error *
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* It was replaced. */
         }
     }
+    status = status == MESHSYNC_OK ? msy_summary_hooks.check_log(packs) : status;
     msy_buf_fini(&plain);
     msy_summary_close(objects);
     msy_packs_free(packs);

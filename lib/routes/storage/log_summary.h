@@ -44,7 +44,7 @@ struct msy_summary_basis {
     bool has_excluded; /* Another `access` may then mean that a version has other files. */
     bool has_roots;
 };
-/* Returns E_END if this session must not write a summary. */
+/* Returns E_END if this session must not write a summary. After a read, it still sets `basis`. */
 meshsync_status msy_summary_basis(struct msy_storage *storage, struct msy_summary_basis *basis,
                                   meshsync_error *error);
 /* Gives a session that has not read the log the keys that this node can open. Without the log,
@@ -59,6 +59,8 @@ meshsync_status msy_summary_verify(struct msy_storage *storage, meshsync_error *
 struct msy_summary_hooks {
     /* Brings the summary of a pushed path up to date after a write. */
     meshsync_status (*renew)(struct msy_packs *packs);
+    /* After a read, returns E_STORE_CORRUPT if the summary has a version that the log has lost. */
+    meshsync_status (*check_log)(struct msy_packs *packs);
 };
 extern const struct msy_summary_hooks msy_summary_hooks; /* Defined by lib/directories/workcopy. */
 

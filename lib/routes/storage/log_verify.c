@@ -8,6 +8,7 @@
 #include "storage/key_supply.h"
 #include "storage/log_summary.h"
 #include "storage/session.h"
+#include "storage/spare.h"
 
 #define VERIFY_KEYS "keys/"
 enum { VERIFY_KEY_ID_BYTES = 16, VERIFY_KEY_BYTES_MAX = 64 << 20 };
@@ -99,6 +100,7 @@ meshsync_status msy_storage_log_verify(struct msy_storage *storage, meshsync_err
     if (status == MESHSYNC_OK) {
         status = verify_envelopes(storage, &before, error);
         status = status == MESHSYNC_OK ? verify_keys(storage, error) : status;
+        status = status == MESHSYNC_OK ? msy_spares_verify(storage, error) : status;
         if (status == MESHSYNC_OK && storage->state->lacks_marker) {
             status = verify_fail("id", error);
         }

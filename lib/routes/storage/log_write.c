@@ -306,8 +306,9 @@ static meshsync_status post_check_needed(const struct msy_storage *storage, mesh
             msy_log_name_write(&known[i].name, name);
             return msy_fail_because(error, MESHSYNC_E_STATE, MESHSYNC_REASON_ONLY_COPY,
                                     "the storage's object %s may have changes that this node "
-                                    "lacks; let the other members sync, and repair again; to give "
-                                    "those changes up, first move that object away",
+                                    "lacks; let the other members sync, and repair on the last "
+                                    "writer; to give those changes up, move that object and its "
+                                    "spare away",
                                     name);
         }
     }

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "archive/working_files.h"
-#include "base/internal_collections.h"
 #include "files/policy.h"
 #include "files/spaces.h"
 #include "files/worker.h"
@@ -213,9 +212,7 @@ static meshsync_status pack_send_missing(struct pack_sender *sender)
 
 bool msy_packs_is_pushed(const struct msy_packs *packs)
 {
-    meshsync_collection_info info = {.size = sizeof info};
-    return meshsync_collection_find((meshsync_space *)packs->storage->space->handle,
-                                    MSY_VERSIONS_COLLECTION, &info, NULL) == MESHSYNC_OK;
+    return msy_storage_is_pushed(packs->storage);
 }
 
 /* Returns E_END if the node can have nothing to upload. */

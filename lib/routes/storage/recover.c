@@ -9,7 +9,9 @@
 #include "secure/recovery_key.h"
 #include "storage/backend.h"
 #include "storage/key_objects.h"
+#include "storage/key_rules.h"
 #include "storage/session.h"
+#include "storage/spare.h"
 
 struct recovery {
     const char *name, *url, *key, *label;
@@ -52,18 +54,58 @@ static meshsync_status recovery_leave_files(meshsync_space *handle, meshsync_err
                : MESHSYNC_OK;
 }
 
+/* The space has refused a key that opens a key object. Restates that error if the log lacks changes
+ * which the object's writer had, since the record of the key is then among them. */
+static meshsync_status recovery_explain(struct msy_storage *storage, meshsync_error *error)
+{
+    struct msy_storage_state *state = storage->state;
+    bool has = true;
+    meshsync_status status = msy_relay_view_open(&state->view, error);
+    for (struct msy_grant_cursor at = {0};
+         status == MESHSYNC_OK && has && msy_grant_next(&state->ledger.grants, &at);) {
+        status =
+            at.known->is_opened != 0 ? msy_keys_has_causes(storage, &at.manifest, &has) : status;
+    }
+    msy_relay_view_close(&state->view);
+    if (status != MESHSYNC_OK || has) {
+        return status != MESHSYNC_OK ? status : MESHSYNC_E_REFUSED;
+    }
+    return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
+                    "the key fits, but the storage has lost its log; restore the objects of log/ "
+                    "from a backup, or let a member push or sync");
+}
+
+/* The node has joined the space, which would otherwise look empty and sound. */
+static void recovery_keep_url(const struct msy_storage *storage)
+{
+    struct {
+        uint8_t no_ticket[32];
+        char url[sizeof storage->url];
+    } row = {.no_ticket = {0}};
+    const size_t len = msy_backend_shared_len(storage->url);
+    memcpy(row.url, storage->url, len);
+    (void)msy_storage_put_row(storage->space, MSY_STORAGE_ROW_TICKET,
+                              msy_bytes(&row, sizeof row.no_ticket + len), NULL);
+}
+
 static meshsync_status recovery_take_over(struct msy_storage *storage, struct recovery *own,
                                           meshsync_error *error)
 {
     struct msy_storage_state *state = storage->state;
     state->recovery_seed = own->seed;
-    meshsync_status status = msy_storage_read(storage, error);
+    bool has_restored = false;
+    meshsync_status status = msy_spares_restore(storage, &has_restored, error);
+    status = status == MESHSYNC_OK ? msy_storage_read(storage, error) : status;
     /* The log is complete, but does not admit this device yet. */
     if (status == MESHSYNC_E_REFUSED && state->has_read && state->unusable.status == MESHSYNC_OK) {
         status = MESHSYNC_OK;
     }
     if (status == MESHSYNC_OK) {
         status = msy_decide_recover(storage->space, own->key, NULL, own->label, 0, error);
+        status = status == MESHSYNC_E_REFUSED ? recovery_explain(storage, error) : status;
+    }
+    if (status == MESHSYNC_E_STORE_CORRUPT) {
+        recovery_keep_url(storage);
     }
     if (status == MESHSYNC_OK) {
         status = recovery_leave_files((meshsync_space *)storage->space->handle, error);
@@ -75,7 +117,8 @@ static meshsync_status recovery_take_over(struct msy_storage *storage, struct re
                                      msy_bytes(&own->place, sizeof own->place), error);
     }
     status = status == MESHSYNC_OK ? msy_storage_read(storage, error) : status;
-    return status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
+    status = status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
+    return status == MESHSYNC_OK ? msy_spares_renew(storage, error) : status;
 }
 
 meshsync_status meshsync_storage_recover(meshsync_node *node, const char *name, const char *url,

@@ -13,6 +13,7 @@
 #include "storage/log_tags.h"
 #include "storage/log_write.h"
 #include "storage/marker.h"
+#include "storage/spare.h"
 
 enum {
     SESSION_OUTCOME_MS = 60000, /* An idle node writes to its disk no more often than this. */
@@ -127,11 +128,14 @@ static meshsync_status session_read(struct msy_storage *storage, const void *unu
     const uint64_t received = storage->received;
     (void)unused;
     state->has_read = false;
+    meshsync_status status = MESHSYNC_OK;
     if (msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) && !state->has_compacted) {
+        bool has_restored = false;
         msy_buf_reset(&state->ledger.grants);
         msy_storage_log_rewind(&state->ledger);
+        status = storage->may_write ? msy_spares_restore(storage, &has_restored, error) : status;
     }
-    meshsync_status status = msy_storage_log_read(storage, error);
+    status = status == MESHSYNC_OK ? msy_storage_log_read(storage, error) : status;
     if (status == MESHSYNC_OK && (storage->received > received || state->view.erasing)) {
         status = msy_storage_unless_full(msy_relay_hurry(&state->view, true, error));
         status = status == MESHSYNC_OK ? msy_storage_look(storage, error) : status;
@@ -258,6 +262,16 @@ static meshsync_status session_write(struct msy_storage *storage, const void *un
 meshsync_status msy_storage_write(struct msy_storage *storage, meshsync_error *error)
 {
     return session_run(storage, session_write, error);
+}
+
+meshsync_status msy_storage_recall(struct msy_storage *storage, meshsync_error *error)
+{
+    bool has_restored = false;
+    meshsync_status status = msy_storage_is_pushed(storage)
+                                 ? msy_spares_restore(storage, &has_restored, error)
+                                 : MESHSYNC_OK;
+    status = status == MESHSYNC_OK && has_restored ? msy_storage_read(storage, error) : status;
+    return status == MESHSYNC_OK && has_restored ? msy_storage_write(storage, error) : status;
 }
 
 /* ---- Erasure ---- */

@@ -11,6 +11,7 @@
 #include "secure/keyring.h"
 #include "storage/backend.h"
 #include "storage/key_rules.h"
+#include "storage/spare.h"
 #include "storage/storage_time.h"
 
 meshsync_status msy_storage_find(meshsync_space *space, struct msy_storage_place *place,
@@ -313,8 +314,8 @@ meshsync_status msy_storage_get(struct msy_storage *storage, const char *name, u
     return status;
 }
 
-meshsync_status msy_storage_put(struct msy_storage *storage, const char *name, meshsync_bytes bytes,
-                                meshsync_error *error)
+meshsync_status msy_storage_put_single(struct msy_storage *storage, const char *name,
+                                       meshsync_bytes bytes, meshsync_error *error)
 {
     meshsync_error warning;
     if (msy_storage_time_warns(storage, &warning)) {
@@ -331,10 +332,32 @@ meshsync_status msy_storage_put(struct msy_storage *storage, const char *name, m
     return status;
 }
 
-meshsync_status msy_storage_delete(struct msy_storage *storage, const char *name,
-                                   meshsync_error *error)
+meshsync_status msy_storage_delete_single(struct msy_storage *storage, const char *name,
+                                          meshsync_error *error)
 {
     const meshsync_status status = state_tick(storage, error);
     return status == MESHSYNC_OK ? storage->backend.remove(storage->backend.user, name, error)
                                  : status;
+}
+
+meshsync_status msy_storage_put(struct msy_storage *storage, const char *name, meshsync_bytes bytes,
+                                meshsync_error *error)
+{
+    char spare[MSY_SPARE_NAME_BYTES];
+    const meshsync_status status =
+        msy_spare_is_kept(storage, name)
+            ? msy_storage_put_single(storage, msy_spare_name(name, spare), bytes, error)
+            : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? msy_storage_put_single(storage, name, bytes, error) : status;
+}
+
+meshsync_status msy_storage_delete(struct msy_storage *storage, const char *name,
+                                   meshsync_error *error)
+{
+    char spare[MSY_SPARE_NAME_BYTES];
+    const meshsync_status status =
+        msy_spare_is_kept(storage, name)
+            ? msy_storage_delete_single(storage, msy_spare_name(name, spare), error)
+            : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? msy_storage_delete_single(storage, name, error) : status;
 }

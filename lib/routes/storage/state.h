@@ -5,6 +5,7 @@
 
 #include "access/audience.h"
 #include "access/storage_record.h"
+#include "base/internal_collections.h"
 #include "bucket/bucket.h"
 #include "courier/view.h"
 #include "secure/envelope.h"
@@ -92,13 +93,26 @@ meshsync_status msy_storage_step(struct msy_storage *storage, msy_storage_step_f
 meshsync_status msy_storage_put_row(meshsync_space *space, enum msy_relay_row row,
                                     meshsync_bytes value, meshsync_error *error);
 
-/* These poll before their request. A get replaces `out` with up to `len` bytes. */
+/* True if the space holds the versions of a pushed path. */
+static inline bool msy_storage_is_pushed(const struct msy_storage *storage)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    return meshsync_collection_find((meshsync_space *)storage->space->handle,
+                                    MSY_VERSIONS_COLLECTION, &info, NULL) == MESHSYNC_OK;
+}
+
+/* These poll before their request. A get replaces `out` with up to `len` bytes. A put and a
+ * deletion begin with the object's spare, if it has one, except in their single forms. */
 meshsync_status msy_storage_get(struct msy_storage *storage, const char *name, uint64_t offset,
                                 size_t len, struct msy_buf *out, meshsync_error *error);
 meshsync_status msy_storage_put(struct msy_storage *storage, const char *name, meshsync_bytes bytes,
                                 meshsync_error *error);
 meshsync_status msy_storage_delete(struct msy_storage *storage, const char *name,
                                    meshsync_error *error);
+meshsync_status msy_storage_put_single(struct msy_storage *storage, const char *name,
+                                       meshsync_bytes bytes, meshsync_error *error);
+meshsync_status msy_storage_delete_single(struct msy_storage *storage, const char *name,
+                                          meshsync_error *error);
 
 /* True until this device has announced itself in the storage. */
 static inline bool msy_storage_needs_ticket(const struct msy_storage *storage)

@@ -11,6 +11,7 @@
  *   envelope       Signed and encrypted changes. A full one has all the changes of its writer.
  *   log            All the envelopes. A compaction replaces them with a full one, and a merge
  *                  replaces the latest ones with one.
+ *   spare          A second copy of a key object, or of a pushed path's envelope (spare.c).
  *   storage key    Encrypts envelopes and packs. Key objects hand it to the members.
  *   ledger         This node's memory of the keys, of the envelopes and of the changes in the log.
  *   view           A read transaction of the node's store, with the members as of that moment.
@@ -19,7 +20,7 @@
  *                  writers treat its contents as missing.
  *
  * Invariants
- *   1. No object ever gets different bytes, so members need no lock and no conditional write.
+ *   1. No intact object ever gets other bytes, so members need no lock and no conditional write.
  *   2. A session reads the log before it uploads, and encrypts with a key that no device has whose
  *      revocation it knows of. The key is uploaded before anything that is encrypted with it.
  *   3. A visit with files makes its packs durable before its envelope. The exception is a damaged
@@ -27,7 +28,8 @@
  *   4. An envelope is uploaded in parts, and counts only once its last part, the head, exists.
  *   5. An envelope is deleted only after a replacement is durable whose writer had applied it.
  *      Of those that could not be applied, an erasure deletes the ones of devices without access,
- *      and a repair the damaged ones that show no change which its node lacks.
+ *      and a repair the damaged ones that show no change which its node lacks. In a pushed path,
+ *      whose prune would then delete their files, their notes must prove that.
  *   6. The listing of the packs decides which contents exist. Indexes only save requests.
  *   7. A prune deletes a pack only after it has retired it, read the log again, and copied what is
  *      still referenced. A writer looks for markers again after its envelope. So either the prune
@@ -100,6 +102,9 @@ meshsync_status msy_storage_poll(const struct msy_storage *storage, meshsync_err
 
 /* Applies the whole log, or fails. Without news, it makes three requests. */
 meshsync_status msy_storage_read(struct msy_storage *storage, meshsync_error *error);
+/* After a read by a writer, restores the objects of which only the spares remain, and then reads
+ * and writes again. Call it before deleting the files that the log does not reference. */
+meshsync_status msy_storage_recall(struct msy_storage *storage, meshsync_error *error);
 /* After a read, sets `write_key`, and uploads the keys that any recipient lacks. */
 meshsync_status msy_storage_prepare(struct msy_storage *storage, meshsync_error *error);
 /* After a read, prepares, uploads the changes that the log lacks, and compacts the log if that is

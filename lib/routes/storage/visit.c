@@ -12,13 +12,16 @@
 #include "storage/pack_tags.h"
 #include "storage/packs.h"
 #include "storage/session.h"
+#include "storage/spare.h"
 
 static meshsync_status visit_listed(void *listing, const char *text, uint64_t bytes)
 {
     struct msy_log_name name;
+    char original[MSY_LOG_NAME_BYTES];
     (void)bytes;
-    return msy_log_name_read(text, &name) ? msy_buf_append(listing, &name, sizeof name)
-                                          : MESHSYNC_OK;
+    return msy_log_name_read(msy_spare_original(text, original) ? original : text, &name)
+               ? msy_buf_append(listing, text, strlen(text) + 1)
+               : MESHSYNC_OK;
 }
 
 /* Deletes what no listing shows: temporary files, and the old versions of deleted envelopes. */
@@ -31,10 +34,14 @@ static meshsync_status visit_delete_hidden(struct msy_storage *storage, meshsync
     msy_buf_init(&list, storage->alloc, UINT32_MAX);
     meshsync_status status =
         msy_bucket_list_deleted(&storage->backend, "log/", visit_listed, &list, error);
-    for (size_t at = 0; at < list.len && status == MESHSYNC_OK; at += sizeof(struct msy_log_name)) {
-        char text[MSY_LOG_NAME_BYTES];
-        msy_log_name_write((const void *)(list.data + at), text);
-        status = msy_storage_delete(storage, text, error);
+    if (status == MESHSYNC_OK && msy_storage_is_pushed(storage)) {
+        status =
+            msy_bucket_list_deleted(&storage->backend, MSY_SPARE_LOG, visit_listed, &list, error);
+    }
+    for (size_t at = 0; at < list.len && status == MESHSYNC_OK;) {
+        const char *name = (const char *)list.data + at;
+        status = msy_storage_delete_single(storage, name, error);
+        at += strlen(name) + 1;
     }
     msy_buf_fini(&list);
     return status;
@@ -111,7 +118,9 @@ static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs
     if (status != MESHSYNC_OK || delay->status != MESHSYNC_OK || !is_acknowledged) {
         return status;
     }
-    status = visit_erase_summary(packs);
+    /* A put that was killed just before its writer's acknowledgement may have left a spare. */
+    status = msy_storage_recall(storage, error);
+    status = status == MESHSYNC_OK ? visit_erase_summary(packs) : status;
     status = status == MESHSYNC_OK ? msy_storage_step(storage, visit_note_swept, &erasures, error)
                                    : status;
     return status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
@@ -175,6 +184,10 @@ static meshsync_status visit_run(struct msy_storage *storage, struct msy_packs *
         status = status == MESHSYNC_OK ? msy_packs_offer_tags(packs) : status;
         status = status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
         status = status == MESHSYNC_OK ? msy_packs_confirm(packs) : status;
+        if (status == MESHSYNC_OK && storage->may_delete &&
+            msy_get_be64(storage->state->ledger.at.swept) < storage->erasures) {
+            status = msy_storage_recall(storage, error);
+        }
         status =
             status == MESHSYNC_OK ? visit_erase(storage, packs, known_erasures, error) : status;
     }
@@ -211,6 +224,10 @@ meshsync_status msy_storage_visit(struct msy_storage *storage, meshsync_error *e
                                  ? MESHSYNC_OK
                                  : msy_packs_new(storage, &packs, &result);
     status = status == MESHSYNC_OK ? visit_run(storage, packs, &result) : status;
+    if (status == MESHSYNC_OK && storage->may_write &&
+        msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR)) {
+        status = msy_spares_renew(storage, &result);
+    }
     if (status == MESHSYNC_OK && storage->sent > 0 && !storage->state->is_workcopy) {
         status = visit_renew_summary(storage, packs, &result);
     }
@@ -233,6 +250,7 @@ meshsync_status msy_storage_erase_again(struct msy_storage *storage, meshsync_er
     uint8_t device[32];
     bool pending = false;
     meshsync_status status = msy_storage_visit(storage, error);
+    status = status == MESHSYNC_OK ? msy_storage_recall(storage, error) : status;
     /* A log that was rolled back lacks the acknowledgements, and perhaps the writers' tags. */
     status = status == MESHSYNC_OK ? msy_storage_erasure_state(storage, &pending, device, error)
                                    : status;

@@ -6,7 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buf.h"
 #include "base/error.h"
+#include "secure/crypto.h"
 
 struct team team;
 
@@ -50,6 +52,17 @@ size_t shelf_count(const char *prefix)
     return count;
 }
 
+/* A repair may put such an object again, in place of a damaged copy. */
+static bool shelf_is_intact_key(const char *name, meshsync_bytes bytes)
+{
+    uint8_t id[16];
+    char hex[2 * sizeof id + 1] = "";
+    const char *kind = strstr(name, "keys");
+    msy_hash(id, sizeof id, &bytes, 1);
+    msy_hex_encode(hex, id, sizeof id);
+    return kind != NULL && strcmp(kind + strlen("keys/"), hex) == 0;
+}
+
 static meshsync_status shelf_put(void *user, const char *name, meshsync_bytes bytes,
                                  meshsync_error *error)
 {
@@ -57,7 +70,8 @@ static meshsync_status shelf_put(void *user, const char *name, meshsync_bytes by
     const meshsync_status status = shelf_begin(user, &acts, error);
     assert_true(team.count < SHELF_OBJECTS_MAX && bytes.len <= MESHSYNC_COLD_OBJECT_BYTES_MAX);
     struct shelf_object *old = shelf_last(name);
-    assert_true(old == NULL || strcmp(name, "id") == 0); /* All other objects are immutable. */
+    /* All other objects are immutable. */
+    assert_true(old == NULL || strcmp(name, "id") == 0 || shelf_is_intact_key(name, bytes));
     if (acts && old != NULL) {
         old->is_present = false;
     }
