@@ -428,6 +428,23 @@ def revoking_unseen(checks, bucket):
         checks.that(ada.tree("d") == files, option)
 
 
+def revoked_upload(checks, bucket):
+    """A device that the log locks out does not put back its history, which has an erased file."""
+    ada, bob, ticket = pushed(bucket, {"a": noise(999)})
+    ada.write("d/small", "private")
+    ada.must("push", "d")
+    bob.must("clone", ticket, "d")
+    ada.must("pull", "d")
+    ada.must("access", "revoke", "d", bob.must("id", "--json").one()["id"])
+    ada.run("erase", "d", "files", "small")
+    before = set(bucket.names("log/"))
+    bob.write("d/b", "1")
+    for words in ("storage", "repair", "d"), ("storage", "sync", "d"), ("push", "d"):
+        answer = bob.run(*words)
+        checks.that(answer.code == 5 and "revoked" in answer.err
+                    and set(bucket.names("log/")) == before, f"{words} uploads nothing", answer)
+
+
 def damaged_node(checks, bucket):
     ada, bob, data = bucket.machine("ada"), bucket.machine("bob"), noise(9000)
     ada.write("d/a", data)
@@ -535,7 +552,7 @@ def test(checks):
     for case in (costs, resuming, damage, reporting, verifying, small_objects, syncing,
                  restored_backup, keys_and_log, archived_news, other_versions, other_copies,
                  lost_before_a_snapshot, undelivered, outdated_repair, damaged_node, removing,
-                 reinstating, revoking, revoking_unseen, any_space):
+                 reinstating, revoking, revoking_unseen, revoked_upload, any_space):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("packs") as place, Bucket(place) as bucket:
                 case(checks, bucket)

@@ -368,11 +368,24 @@ static meshsync_status post_delete_replaced(struct msy_storage *storage, meshsyn
     return status;
 }
 
+/* A member that can open none of the log would upload its whole history, under an old key and with
+ * the values that were erased since. A guest has only its join to upload. */
+static bool post_is_locked_out(const struct msy_storage *storage)
+{
+    const struct msy_storage_state *state = storage->state;
+    return state->unusable.status == MESHSYNC_E_REFUSED && state->ledger.held.news.count == 0 &&
+           msy_keys_trusts(state, storage->space->node->id);
+}
+
 meshsync_status msy_storage_log_write(struct msy_storage *storage, meshsync_error *error)
 {
     MSY_ASSERT(storage->state->has_read && storage->may_write);
     MSY_ASSERT(storage->state->view.log.txn != NULL && storage->write_key != NULL);
     struct msy_storage_state *state = storage->state;
+    if (post_is_locked_out(storage)) {
+        return msy_fail_from(error, MESHSYNC_E_REFUSED, &state->unusable, "%s",
+                             state->unusable.message);
+    }
     const size_t count = state->ledger.envelopes.len / sizeof(struct msy_known_envelope);
     const bool was_asked =
         msy_storage_has_flag(storage, MESHSYNC_STORAGE_COMPACT | MESHSYNC_STORAGE_REPAIR);
