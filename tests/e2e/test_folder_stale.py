@@ -533,8 +533,9 @@ def committed_steps(lab: Lab, steps: str) -> None:
     while keys:  # Each key stays listed when an earlier name is erased.
         copies = lab.a.json("erase", "s").one()["copies"]
         lab.equal({shlex.split(one["command"])[-1] for one in copies}, keys, "the listed keys")
-        do(lab.a, "erase", "s", "f", min(keys))
+        answer = lab.a.run("erase", "s", "f", min(keys))
         keys.remove(min(keys))
+        lab.equal(answer.code, int("the same file" in answer.err), "a renamed copy fails it")
     do(lab.a, "erase", "s")
     lab.settle()
     lab.equal(subprocess.run(["grep", "-rl", "erased-data", lab.here, lab.a.folder],

@@ -94,7 +94,7 @@ def erased_meanwhile(checks: support.Checks, place: support.Place) -> None:
     device = b.must("id").out.strip()
     a.must("access", "grant", "d", device, "reader")
     b.run("clone", ticket)
-    a.must("erase", "d", "d", "moved")
+    checks.equal(a.run("erase", "d", "d", "moved").code, 1, "its later names have the same file")
     a.must("access", "grant", "d", device, "writer")
     checks.that("again" in b.run("clone", ticket).err, "the renamed file is held")
     a.must("folder", "sync", "d")

@@ -189,7 +189,7 @@ def pruned_and_erased(ada):
     ada.must("prune", "d", "--keep", "1", "--yes")
     ada.refuses("no kept version has ('a')", "--at", "main", path="f")
 
-    ada.must("erase", "d", "files", "a")
+    ada.checks.equal(ada.run("erase", "d", "files", "a").code, 1, "'moved' has the same file")
     rest = {name: data for name, data in TWO.items() if name != "a"}
     ada.refuses("'a' was erased")
     ada.pulls(rest, "--allow-erased", "--merge")

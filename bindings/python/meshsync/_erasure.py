@@ -47,8 +47,8 @@ class _Progress(NamedTuple):
     waits_for: str | None
     """None if no file of this node holds an erased value. Otherwise the ID of an administrator
     whose confirmation is missing, or of a device that a storage awaits. It is "reader" while an
-    earlier snapshot is open, "damaged" while a file that a repair set aside exists, and, without
-    keys, "copy" while copies remain."""
+    earlier snapshot is open, "damaged" while a file that a repair set aside exists, and "copy"
+    while copies remain."""
     name: str
     """The name of that administrator's device, or of the damaged file."""
 

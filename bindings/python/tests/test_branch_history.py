@@ -227,7 +227,7 @@ def test_an_erasure_destroys_the_hashes(space, deleted):
     if deleted:
         space.delete_branch("b")
         space.compact(force=True)
-    space.erase("b", "ann")
+    space.erase("b", "ann", allow_pending=deleted)  # Nothing proves that "t" is related.
     (record,) = records(space.at("merged"))
     # A kept sample of the format, without the time of the tag.
     assert (record[:4] + record[12:]).hex() == (

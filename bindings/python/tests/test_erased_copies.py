@@ -28,7 +28,9 @@ def cli(folder, *words, code=0):
 
 
 def shell(*commands):
-    subprocess.run(["sh", "-ec", "\n".join(commands)], check=True, timeout=120)
+    """Run the commands that remove copies. All but the last may still find another copy."""
+    script = " || [ $? = 1 ]\n".join(commands)
+    subprocess.run(["sh", "-ec", script], check=True, timeout=120)
 
 
 def printed(done):
@@ -281,7 +283,7 @@ def test_a_copy_from_an_offline_device_is_reported(pair, caplog, renames, repeat
             docs["new"] = docs["ann"]
             if renames:
                 del docs["ann"]
-    assert len(here.erase("docs", "ann", "ben").copies) == 1
+    assert len(here.erase("docs", "ann", "ben", allow_pending=True).copies) == 1
     with ms.open(folder) as node:
         space = node.space("lab")
         space.wait(here.version, timeout=120)
@@ -449,7 +451,9 @@ def test_a_copy_that_only_a_peer_remembers(pair, end):
         here.table("b")["other"] = 1
     there.wait(here.version, timeout=120)
     here.compact(keep=0, force=True)
-    copies = here.erase("people", "ann", if_present=end == "undone").copies
+    erased = here.erase("people", "ann", if_present=end == "undone", allow_pending=True)
+    copies = erased.copies
+    assert erased.waits_for == ("copy" if end == "reused" else None)
     assert [(one.kind, one.table) for one in copies] == [("dropped", "b")] * (end == "reused")
     if copies:
         assert MARK in cli(there.node.path, "history", "lab", "b", "ann").stdout
@@ -530,8 +534,8 @@ def test_renamed_files_and_profiles(node, space, compacted):
     if compacted:
         space.compact()
     node.close()
-    files = printed(cli(node.path, "erase", "lab", "docs", "new name"))
-    profiles = printed(cli(node.path, "erase", "lab", "people", "ann"))
+    files = printed(cli(node.path, "erase", "lab", "docs", "new name", code=1))
+    profiles = printed(cli(node.path, "erase", "lab", "people", "ann", code=1))
     assert (len(files), len(profiles)) == (2, 1)
     shell(*files, *profiles)
     assert_clean(node.path)
@@ -551,7 +555,9 @@ def test_earlier_profiles(node, space, event):
         del fleet.table("profiles")["paris"]
     if event == "compact":
         fleet.compact()
-    (copy,) = space.erase("people", "ann").copies
+    with pytest.raises(ms.ErasurePending, match="listed copies") as pending:
+        space.erase("people", "ann")
+    (copy,) = pending.value.erased.copies
     node.close()
     shell(copy.command)
     assert_clean(node.path)
@@ -701,7 +707,7 @@ def test_the_copies_of_a_revoked_device_are_listed(tmp_path, exchange):
         there.table("meshsync.publications")["docs/" + "0" * 32] = "s3://lake/docs\nabcd\n"
         revoke()
         assert "copy" not in here.table("docs")
-        copies = here.erase("docs", "ann").copies
+        copies = here.erase("docs", "ann", allow_pending=True).copies
         assert [copy.kind for copy in copies] == ["copy", "copy", "published"]
         assert [copy.command.split(" erase ")[1] for copy in copies[:2]] == [
             "lab docs copy", "lab own copy"]

@@ -105,7 +105,8 @@ def test_a_checkout_brings_the_targets_along(space, files, tmp_path):
 
 
 def test_an_erased_link_to_a_directory_lists_its_files(space, files):
-    copies = [one for one in space.erase("t", "best").copies if one.kind == "link"]
+    erased = space.erase("t", "best", allow_pending=True)
+    copies = [one for one in erased.copies if one.kind == "link"]
     assert [one.command.split()[-1] for one in copies] == ["runs/5/w.bin"]
 
 
@@ -115,7 +116,8 @@ def test_listing_and_deleting_take_a_link_as_itself(space, files):
     assert "best/w.bin" in files and files.ready("snap/w.bin").size == 5000
     with pytest.raises(ms.FileNotFound, match="runs/5/w"):
         files.delete("best/w.bin")
-    (copy,) = [one for one in space.erase("t", "snap/w.bin").copies if one.kind == "link"]
+    erased = space.erase("t", "snap/w.bin", allow_pending=True)
+    (copy,) = [one for one in erased.copies if one.kind == "link"]
     assert copy.command.endswith("blobs/big")
     assert space.erase(allow_pending=True).waits_for == "copy"
     files.delete("best/", recursive=True)

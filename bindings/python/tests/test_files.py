@@ -421,7 +421,7 @@ def test_a_wrapper_that_owns_the_file_commits_only_on_success(files, wrap, data,
 def test_erasure_spares_the_checkouts_of_other_tables(space, directory):
     both = [space.files(f"the models of team {team}") for team in "ab"]
     for files in both:
-        files.write(f"{directory}config.json", b"{}")
+        files.write(f"{directory}config.json", files.name.encode())
     kept, erased = (files.checkout(directory) for files in both)
     space.erase(both[1].name, f"{directory}config.json")
     assert os.listdir(kept) == ["config.json"] and not os.path.exists(erased)
@@ -453,7 +453,7 @@ def test_an_include_pattern_that_matches_nothing_is_reported(files, tmp_path):
                          ids=["short", "longest prefix", "shortened"])
 def test_erasure_spares_the_checkouts_of_other_directories(space, files, directory):
     for name in ("model", directory):
-        files.write(f"{name}/config.json", b"{}")
+        files.write(f"{name}/config.json", name.encode())
     kept, erased = files.checkout("model"), files.checkout(directory)
     with pytest.raises(ms.Invalid, match="directory"):
         space.erase("t", "model")

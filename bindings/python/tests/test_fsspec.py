@@ -614,7 +614,8 @@ def test_long_paths(files, space, top):
     assert files.created(path) <= files.modified(path)
     files.mv(path, path + "2")
     assert space.files("t").read(f"{top}/{long}2") == tree[path] + b"!"
-    assert files.erase(path).values == 2
+    erased = files.erase(path, allow_pending=True)
+    assert (erased.values, erased.waits_for) == (2, "copy")  # The new name has the same file.
     files.rm(root, recursive=True)
     assert list(space.files("t")) == [f"{top}2/{long}"]
     with pytest.raises(ms.Limit, match="4095"):

@@ -362,6 +362,13 @@ static bool remaining_is_tracked(const struct remaining *at, const struct remain
            (copy->path.parts_count > 0 && !remaining_is(copy, REMAINING_KIND, "source"));
 }
 
+/* True if the node's store has the copy, or may have it. The erasure is then incomplete. */
+static bool remaining_is_in_store(const struct remaining *at, const struct remaining_copy *copy)
+{
+    return remaining_is_tracked(at, copy) && !remaining_is(copy, REMAINING_KIND, "published") &&
+           !remaining_is(copy, REMAINING_KIND, "letter");
+}
+
 static bool remaining_has_tracked(const struct remaining *at)
 {
     struct remaining_copy copy;
@@ -450,7 +457,6 @@ static meshsync_status remaining_erase(struct remaining *at, meshsync_erase_repo
     for (size_t i = 0; status == MESHSYNC_OK && of_rollouts && i < at->paths_count; i++) {
         status = remaining_search_reports(at, at->paths[i].parts[0]);
     }
-    const bool has_reports = of_rollouts && at->found.len > 0;
     if (status == MESHSYNC_OK && remaining_has_tracked(at)) {
         status = remaining_update(at, remaining_store_found);
         /* An erasure is one way to free a full disk. The caller still gets the list. */
@@ -464,9 +470,6 @@ static meshsync_status remaining_erase(struct remaining *at, meshsync_erase_repo
     searched.flags |= MSY_ERASE_SEARCHED;
     const meshsync_status erased =
         msy_erase_allow_pending(meshsync_erase(at->space, &searched, report, &failure), &failure);
-    if (has_reports && report->held_by == MESHSYNC_HELD_BY_NOTHING) {
-        report->held_by = MESHSYNC_HELD_BY_COPY; /* These are the erased values themselves. */
-    }
     at->status = MESHSYNC_OK;
     status = erased == MESHSYNC_OK ? remaining_search(at, NULL) : MESHSYNC_OK;
     /* A failed erasure may have destroyed the values, so the copies are reported all the same. */
@@ -476,6 +479,10 @@ static meshsync_status remaining_erase(struct remaining *at, meshsync_erase_repo
             status = remaining_check(at, &copy, &remains);
         }
         status = status == MESHSYNC_OK && remains ? remaining_report(at, &copy) : status;
+        if (remains && remaining_is_in_store(at, &copy) &&
+            report->held_by == MESHSYNC_HELD_BY_NOTHING) {
+            report->held_by = MESHSYNC_HELD_BY_COPY;
+        }
     }
     *at->error = erased != MESHSYNC_OK ? failure : *at->error;
     return erased != MESHSYNC_OK ? erased : status;
