@@ -32,7 +32,7 @@ MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_form
                       "fs/identity.h", "fs/range_lock.h", "node/git_ignore.h", "folder/installed.h",
                       "api/backup.h", "archive/backup_place.h", "store/earlier_readers.h",
                       "table/row_batch.h", "table/column_event.h", "table/column_traits.h",
-                      "table/load_base.h", "table/retype.h", "folder/folder.h")
+                      "table/load_base.h", "table/retype.h", "folder/folder.h", "node/git_run.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own. The
 # folders are listed from the bottom up, and none may call a function of a later one.
@@ -71,7 +71,7 @@ MAY_INCLUDE = {
              "store/journal_wipe.h", "store/journal_damage.h", "state/version_name.h",
              "store/replayed_rows.h", "store/health.h", "store/reader_watch.h", "leaf/ttl_origin.h",
              "state/kept_lineage.h", "access/relay_record.h", "store/scrub.h",
-             "access/revoked_key.h",
+             "access/revoked_key.h", "bucket/program.h",
              "outlook/outlook.h", "fs", "ipc/client.h", "ipc/protocol.h", "ipc/server.h"),
     "ipc": (*STATE, "replica/replica.h", "access/relay_record.h", "access/storage_record.h",
             "system", "fs", "node"),
@@ -158,7 +158,7 @@ FOREIGN = {
     "jansson.h": OUTSIDE, "pcre2.h": "ml",
     # Both are loaded, not linked: see net/port_mapping_protocols.h.
     "natpmp.h": "net", "miniupnpc": "net", "dlfcn.h": ("net", "bucket"),
-    "signal.h": ("system", "fs", "bucket"),  # To shield our own threads, and to end a child.
+    "signal.h": ("system", "fs", "bucket", "node"),  # To shield our threads, and to end a child.
 }
 # Headers that lib/ must never include, and headers that the core must not include.
 FOREIGN_NEVER = ("cmocka.h", "assert.h", "locale.h", "alloca.h")

@@ -16,7 +16,7 @@ static bool program_is_in(const char *dir, size_t len, const char *name, char pa
         return false;
     }
     memmove(path, dir, len);
-    return (size_t)snprintf(path + len, PATH_MAX - len, "/meshnode-%s", name) < PATH_MAX - len &&
+    return (size_t)snprintf(path + len, PATH_MAX - len, "/%s", name) < PATH_MAX - len &&
            access(path, X_OK) == 0;
 }
 
@@ -26,26 +26,36 @@ static bool program_is_beside(const char *file, const char *name, char path[PATH
     return slash != NULL && program_is_in(file, (size_t)(slash - file), name, path);
 }
 
+bool msy_program_search(const char *file, char path[PATH_MAX])
+{
+    const bool is_setuid = getauxval(AT_SECURE) != 0; /* Its caller must not choose the program. */
+    bool found = false;
+    for (const char *at = is_setuid ? NULL : getenv("PATH"); !found && at != NULL && *at != '\0';) {
+        const size_t len = strcspn(at, ":");
+        found = program_is_in(at, len, file, path);
+        at += len + (at[len] == ':');
+    }
+    return found;
+}
+
 bool msy_program_locate(const char *name, char path[PATH_MAX])
 {
     static const char self[] = "/proc/self/exe";
-    const bool is_setuid = getauxval(AT_SECURE) != 0; /* Its caller must not choose the program. */
+    char file[NAME_MAX + 1];
     Dl_info library;
     if (name[0] == '/') {
         return snprintf(path, PATH_MAX, "%s", name) < PATH_MAX;
     }
+    if (snprintf(file, sizeof file, "meshnode-%s", name) > NAME_MAX) {
+        return false;
+    }
     /* After static linking, the name is merely argv[0]. */
-    if (!is_setuid && dladdr(self, &library) != 0 && library.dli_fname != NULL &&
+    if (getauxval(AT_SECURE) == 0 && dladdr(self, &library) != 0 && library.dli_fname != NULL &&
         strstr(library.dli_fname, ".so") != NULL &&
-        program_is_beside(library.dli_fname, name, path)) {
+        program_is_beside(library.dli_fname, file, path)) {
         return true;
     }
     memset(path, 0, PATH_MAX);
-    bool found = readlink(self, path, PATH_MAX - 1) > 0 && program_is_beside(path, name, path);
-    for (const char *at = is_setuid ? NULL : getenv("PATH"); !found && at != NULL && *at != '\0';) {
-        const size_t len = strcspn(at, ":");
-        found = program_is_in(at, len, name, path);
-        at += len + (at[len] == ':');
-    }
-    return found;
+    return (readlink(self, path, PATH_MAX - 1) > 0 && program_is_beside(path, file, path)) ||
+           msy_program_search(file, path);
 }

@@ -9,5 +9,7 @@
 /* Looks for meshnode-NAME beside the shared object that holds this code, beside the running
  * program, and in PATH. An absolute name is the path. */
 bool msy_program_locate(const char *name, char path[PATH_MAX]);
+/* Looks for any program in the absolute directories of PATH. */
+bool msy_program_search(const char *file, char path[PATH_MAX]);
 
 #endif

@@ -8,13 +8,12 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "fs/fs.h"
 #include "fs/kernel.h"
-#include "node/git_index.h"
+#include "node/git_run.h"
 #include "system/thread.h"
 
 /* Patterns beyond this much of a user's file would not be found again. */
@@ -385,65 +384,16 @@ void msy_git_hide_secret(const char *file)
     msy_free(&alloc, path, PATH_MAX);
 }
 
-struct git_index {
-    void *map;
-    size_t len;
-    struct msy_git_lookup found;
-};
-
-/* Git replaces an index by renaming, so a mapped one never shrinks. */
-static int git_search(int git_fd, const char *name, const char *path, struct git_index *index)
-{
-    struct stat file;
-    const int fd = openat(git_fd, name, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
-    if (fd < 0) {
-        return errno;
-    }
-    const size_t len = fstat(fd, &file) == 0 && S_ISREG(file.st_mode) ? (size_t)file.st_size : 0;
-    index->map = mmap(NULL, len, PROT_READ, MAP_PRIVATE, fd, 0);
-    index->len = index->map != MAP_FAILED ? len : 0;
-    msy_fs_close(fd);
-    const bool is_valid =
-        index->len > 0 && msy_git_index_find(msy_bytes(index->map, len), path, &index->found);
-    return is_valid && !index->found.is_in_sparse ? 0 : EBADMSG;
-}
-
-int msy_git_tracks(int git_fd, const char *path, bool *tracks)
-{
-    struct git_index parts[2] = {{0}};
-    const struct msy_git_lookup *own = &parts[0].found, *base = &parts[1].found;
-    int failure = git_search(git_fd, "index", path, &parts[0]);
-    if (failure == 0 && !own->is_listed && own->shared.len > 0) {
-        char name[96] = "sharedindex.";
-        msy_hex_encode(name + strlen(name), own->shared.data, own->shared.len);
-        failure = git_search(git_fd, name, path, &parts[1]);
-    } else if (failure == ENOENT) {
-        failure = 0; /* Nothing was added yet. */
-    }
-    *tracks =
-        own->is_listed || (base->is_listed && !msy_git_bitmap_has(own->deleted, base->position));
-    for (size_t i = 0; i < 2 && parts[i].len > 0; i++) {
-        (void)munmap(parts[i].map, parts[i].len);
-    }
-    return failure;
-}
-
 bool msy_git_tracks_path(const char *directory, const char *name)
 {
-    const size_t len = strcmp(directory, "/") != 0 ? strlen(directory) : 0;
-    const size_t size = len + strlen(name) + 2;
     struct msy_alloc alloc;
-    char *below = NULL;
     bool tracks = false;
     msy_alloc_init(&alloc, NULL, NULL, 0);
-    char *path = msy_new(&alloc, size);
-    const bool has_path = path != NULL && snprintf(path, len + 1, "%s", directory) > 0;
-    const int git_fd = has_path ? msy_git_find(path, &below) : -1;
-    if (git_fd >= 0) {
-        (void)snprintf(path + len, size - len, "/%s", name);
-        tracks = msy_git_tracks(git_fd, below + 1, &tracks) == 0 && tracks;
+    char *path = msy_new(&alloc, PATH_MAX);
+    if (path != NULL && snprintf(path, PATH_MAX, "%s", directory) < PATH_MAX &&
+        msy_git_is_around(path)) {
+        (void)msy_git_tracks(directory, name, &tracks, NULL);
     }
-    msy_fs_close(git_fd);
-    msy_free(&alloc, path, size);
+    msy_free(&alloc, path, PATH_MAX);
     return tracks;
 }

@@ -20,11 +20,9 @@ bool msy_git_hide_marker(const char *directory);
 int msy_git_open(int top_fd);
 /* The same for the work tree around an absolute path. Sets *below to the rest of that path. */
 int msy_git_find(char *path, char **below);
-/* Returns an errno value, which is EBADMSG if the index is sparse, damaged or unknown. */
-int msy_git_tracks(int git_fd, const char *path, bool *tracks);
 /* True if an absolute path is in a repository. The path is modified only during the call. */
 bool msy_git_is_around(char *path);
-/* In these two, `directory` is absolute and has no links. A `name` may end with a slash here. */
+/* In these two, `directory` is absolute and has no links. False if Git cannot tell. */
 bool msy_git_tracks_path(const char *directory, const char *name);
 /* Hides a path that has versions: in info/exclude, and if `is_new` in a .gitignore to commit. */
 void msy_git_hide_path(const char *directory, const char *name, bool is_new);

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks whether Git tracks the node's key or store. It reads the index itself, because
- * git may be missing, refuses other users' repositories, and runs programs that they configure. */
+/* Checks whether Git tracks the node's key or store. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -12,6 +11,7 @@
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "node/git_ignore.h"
+#include "node/git_run.h"
 
 enum { GIT_READ_BYTES_MAX = 1 << 20 }; /* The library adds nothing to a longer .gitignore. */
 
@@ -69,23 +69,23 @@ static bool git_check_top(struct report *report, struct finding_origin origin, c
     const int folder_len = (int)(strlen(path) - strlen("identity.key"));
     const int top_fd = open(top, O_PATH | O_DIRECTORY | O_CLOEXEC);
     const int git_fd = top_fd >= 0 ? msy_git_open(top_fd) : -1;
-    int failure = git_fd >= 0 ? 0 : errno;
+    const int failure = git_fd >= 0 ? 0 : errno;
+    meshsync_error error = {0};
     msy_fs_close(top_fd);
+    msy_fs_close(git_fd);
     if (failure == ENOENT) {
         return false;
     }
-    failure = failure == 0 ? msy_git_tracks(git_fd, path, &tracks) : failure;
-    if (failure == 0 && !tracks) {
+    meshsync_status status =
+        failure == 0 ? msy_git_tracks(top, path, &tracks, &error) : MESHSYNC_E_IO;
+    if (status == MESHSYNC_OK && !tracks) {
         (void)snprintf(store, sizeof store, "%.*sdata.mdb", folder_len, path);
         path = store;
-        failure = msy_git_tracks(git_fd, path, &tracks);
+        status = msy_git_tracks(top, path, &tracks, &error);
     }
-    msy_fs_close(git_fd);
-    if (failure != 0) {
-        report_note(report, "cannot tell whether Git tracks %s in %s: %s; ask 'git ls-files'", path,
-                    top,
-                    failure == EBADMSG ? "the index is sparse, damaged or of an unknown version"
-                                       : strerror(failure));
+    if (status != MESHSYNC_OK) {
+        report_note(report, "cannot tell whether Git tracks %s in %s: %s", path, top,
+                    failure != 0 ? strerror(failure) : error.message);
     } else if (tracks) {
         git_report(report, origin, top, path, folder_len);
     }
