@@ -4,8 +4,9 @@
  * @brief The C interface of meshsync, an embedded, peer-to-peer replicated key-value store.
  *
  * This header includes the other C headers, except arrow.h, basis.h, loop.h, private.h, sim.h,
- * validator.h and those of libmeshsync-ml. It also states the conventions that they share. core.h
- * has only the headers for keys and values. docs/reference/glossary.md defines the terms.
+ * validator.h, workcopy_read.h and those of libmeshsync-ml. It also states the conventions that
+ * they share. core.h has only the headers for keys and values. docs/reference/glossary.md defines
+ * the terms.
  *
  * Data model. A node is one replica with its own folder and device key. It holds spaces, which are
  * the unit of sharing and access control. A space holds collections of CRDTs: registers, counters,

@@ -9,6 +9,11 @@
  * A version is named by its id ("push-" and 16 hexadecimal digits, or a unique prefix with at least
  * 4 digits), by a tag, or by an alias. The alias "main" is the latest version.
  *
+ * In a Git work tree, Git owns the history: a version's parent is the pin, and only a push on the
+ * default branch moves "main". A Git revision names the version that it pins, and a name that means
+ * two different versions is refused. The calls run `git` if they need to. See
+ * docs/reference/pins.md.
+ *
  * Each function opens the node, or attaches to the process that runs it, and closes it again.
  * `options`, `report` and `error` may be NULL. A function sets *report even if it fails, so that
  * the caller can list the files or versions at fault. *report is NULL only if the arguments are
@@ -64,7 +69,9 @@ typedef enum meshsync_workcopy_flag {
     MESHSYNC_WORKCOPY_OFFLINE = 64,      /**< Neither contact nor wait for other machines. */
     MESHSYNC_WORKCOPY_APPROVE = 128,  /**< push: include files that a pull has stopped ignoring. */
     MESHSYNC_WORKCOPY_NO_FILES = 256, /**< pull, clone: select no files, as for adding some. */
-    MESHSYNC_WORKCOPY_REPLACE_UNPULLED = 512 /**< push: replace files outside a partial copy. */
+    MESHSYNC_WORKCOPY_REPLACE_UNPULLED = 512, /**< push: replace files outside a partial copy. */
+    MESHSYNC_WORKCOPY_FETCH = 1024,           /**< pull: only fill the cache with the version. */
+    MESHSYNC_WORKCOPY_LINES = 2048 /**< diff: compare the lines of text files. Needs git. */
 } meshsync_workcopy_flag;
 
 /** The options of a call. Zeros select the defaults. An option that does not apply is refused. */
@@ -116,7 +123,7 @@ typedef struct meshsync_workcopy_file {
 typedef enum meshsync_workcopy_mark {
     MESHSYNC_WORKCOPY_IS_MAIN = 1,     /**< It is "main". With several heads, no version is. */
     MESHSYNC_WORKCOPY_IS_HEAD = 2,     /**< No push has replaced it, and it is not detached. */
-    MESHSYNC_WORKCOPY_IS_DETACHED = 4, /**< It was pushed with MESHSYNC_WORKCOPY_DETACH. */
+    MESHSYNC_WORKCOPY_IS_DETACHED = 4, /**< It was pushed without moving "main". */
     MESHSYNC_WORKCOPY_IS_PRUNED = 8    /**< It can no longer be pulled. */
 } meshsync_workcopy_mark;
 
@@ -161,7 +168,10 @@ typedef struct meshsync_workcopy_report {
     uint64_t copies;  /**< push: 1 if the storage or another machine holds the version, or 0. */
     uint64_t interrupted;                        /**< status: 1 if a pull has not finished. */
     meshsync_error error;                        /**< The outcome for this path. */
-    const struct meshsync_workcopy_report *next; /**< A pull of all pins: the next one, or NULL. */
+    const struct meshsync_workcopy_report *next; /**< A call for all pins: the next one, or NULL. */
+    const char *const *renames; /**< diff: NULL, or for each of `files` its other name or "". A
+                                     rename is a removed and an added file with equal bytes. */
+    const char *patch; /**< diff with MESHSYNC_WORKCOPY_LINES: a unified diff of the text files. */
 } meshsync_workcopy_report;
 
 /**
@@ -171,17 +181,21 @@ typedef struct meshsync_workcopy_report {
  * The first push of a path writes a recovery key to a private file, which the last note of the
  * report names. See docs/guides/access.md.
  *
+ * @param[in] path  NULL stands for all pins, as in meshsync_workcopy_pull().
+ *
  * @retval MESHSYNC_OK          The version is durable. See `copies` in the report.
- * @retval MESHSYNC_E_CONFLICT  The path is not based on the latest version. Pull and merge first.
+ * @retval MESHSYNC_E_CONFLICT  The path is not based on the latest version or, in a Git work tree,
+ *                              on its pin. Pull and merge first.
  * @retval MESHSYNC_E_EXISTS    Another version has the tag.
  * @retval MESHSYNC_E_INVALID   The path is empty, or has a file that cannot be recorded.
  * @retval MESHSYNC_E_BUSY      A file changed during the call.
  * @retval MESHSYNC_E_STATE     A pull was interrupted, or the path is a synced folder. With
  *                              MESHSYNC_REASON_SYNC_INCOMPLETE, the version is delivered and
  *                              pinned, but another one is undelivered or could not be checked.
- * @retval MESHSYNC_E_REFUSED   This device may not push, or a file was erased or holds a secret
- *                              key, or a home directory or Git work tree has no .meshignore, or the
- *                              node has a cold tier and the path has no storage.
+ * @retval MESHSYNC_E_REFUSED   This device may not push, or a file was erased, holds a secret key
+ *                              or is a Git LFS pointer, or a home directory or Git work tree has no
+ *                              .meshignore, or the node has a cold tier and the path has no
+ *                              storage.
  * @retval MESHSYNC_E_UNREACHABLE  The storage does not answer. The pin is unchanged.
  * @retval MESHSYNC_E_TIMEOUT   This is a clone, and no other machine holds the version yet. The
  *                              version is recorded here, but the pin is unchanged.
@@ -195,8 +209,14 @@ meshsync_workcopy_push(const char *path, const meshsync_workcopy_options *option
 /**
  * Make a path equal to its pinned version, or to options->at. The report lists that version.
  *
- * @param[in] path  NULL pulls all pins in and below the current directory. Each gets a report, and
- *                  the call returns the first failure.
+ * In a Git work tree, it keeps local edits unless the same file has changed. If the pin has a Git
+ * conflict, it merges the two sides by file, and a push then writes the merged pin.
+ *
+ * Replaced files move to the user's cache ($MESHNODE_CACHE, or ~/.cache/meshsync), from which later
+ * pulls take them.
+ *
+ * @param[in] path  NULL pulls all pins of the Git work tree, or outside one those in and below the
+ *                  current directory. Each gets a report, and the call returns the first failure.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_CONFLICT   Unpushed work would be lost, or "main" has several heads.
@@ -226,6 +246,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_workcopy_clone(
 /**
  * List the files that were changed since the last push or pull. The report's versions are that
  * base, and then the other heads that this node knows. No peer is contacted.
+ *
+ * @param[in] path  NULL stands for all pins, as in meshsync_workcopy_pull().
  *
  * @threads Any. Reads only the files whose size, times or inode have changed.
  * @since 0.5
@@ -261,7 +283,11 @@ meshsync_workcopy_diff(const char *path, const char *before, const char *after,
 /**
  * Delete old versions for all members, and free their bytes. Their pins stop working. The report
  * lists them. These versions stay: the newest @p keep, the path's base and pin, the heads and their
- * common ancestor, and those that are detached or have a tag or alias.
+ * common ancestor, and those that have a tag or alias, or were pushed with
+ * MESHSYNC_WORKCOPY_DETACH.
+ *
+ * In a Git work tree, so do those that a branch, tag, stash or worktree pins, also on a remote. If
+ * Git cannot tell, nothing is pruned. MESHSYNC_WORKCOPY_OFFLINE trusts the last fetch.
  *
  * @threads Any. Blocks on the disk, and briefly on peers.
  * @since 0.5

@@ -13,6 +13,7 @@
 #include "base/hide_keys.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
+#include "node/git_ignore.h"
 
 const char *msy_wc_show(const char *path, char out[MSY_WC_SHOWN_BYTES])
 {
@@ -121,6 +122,7 @@ meshsync_status msy_wc_place_open(struct msy_wc_place *place, struct msy_alloc *
                         "'%s' cannot have versions, because %s; choose another path", place->shown,
                         is_reserved ? "its name is reserved" : "it holds a node's secret key");
     }
+    place->is_in_git = msy_git_is_around(place->parent);
     return MESHSYNC_OK;
 }
 

@@ -17,6 +17,7 @@ enum { MSY_WC_SHOWN_BYTES = 64 }; /* A message must also hold its remedy. */
 struct msy_wc_place {
     struct msy_alloc *alloc;
     int parent_fd;
+    bool is_in_git; /* A Git work tree is around the pin. */
     char name[NAME_MAX + 1], pin_name[NAME_MAX + 1];
     char shown[MSY_WC_SHOWN_BYTES];        /* For messages. */
     char parent[PATH_MAX], path[PATH_MAX]; /* Absolute. `parent` has no links. */

@@ -9,7 +9,8 @@
 enum {
     MSY_WC_PULL_TAKES = MSY_WC_TAKES_AT | MSY_WC_TAKES_ONLY | MESHSYNC_WORKCOPY_FORCE |
                         MESHSYNC_WORKCOPY_MERGE | MESHSYNC_WORKCOPY_ALLOW_ERASED |
-                        MESHSYNC_WORKCOPY_OFFLINE | MESHSYNC_WORKCOPY_NO_FILES
+                        MESHSYNC_WORKCOPY_OFFLINE | MESHSYNC_WORKCOPY_NO_FILES |
+                        MESHSYNC_WORKCOPY_FETCH
 };
 
 /* Syncs the open space, and reads its manifest. */

@@ -135,7 +135,6 @@ static meshsync_status commit_back_off(struct msy_wc_call *call, uint32_t attemp
 meshsync_status msy_wc_push_commit(struct msy_wc_push *push)
 {
     const struct msy_packs *packs = push->call->storage.packs;
-    MSY_ASSERT(push->call->record.state.pulling.name[0] == '\0');
     MSY_ASSERT(packs == NULL || msy_packs_are_flushed(packs));
     struct msy_wc_call *call = push->call;
     struct commit_pass pass = {.call = call, .files = &push->files, .differs = true};
@@ -162,7 +161,6 @@ meshsync_status msy_wc_push_publish(struct msy_wc_push *push)
     const struct msy_wc_version *version = &push->version;
     const char *id = version->ref.name;
     MSY_ASSERT(version->token[0] != '\0');
-    MSY_ASSERT(strcmp(call->record.state.pushing.name, id) == 0);
     meshsync_status status = msy_wc_check_assertions(call);
     if (status != MESHSYNC_OK) {
         return status;

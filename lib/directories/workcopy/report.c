@@ -35,7 +35,7 @@ meshsync_workcopy_report *msy_wc_report_new(void)
     meshsync_workcopy_report *shown = &report->shown;
     shown->size = sizeof *shown;
     shown->path = shown->directory = shown->space = "";
-    shown->version = shown->pinned = shown->latest = "";
+    shown->version = shown->pinned = shown->latest = shown->patch = "";
     return shown;
 }
 

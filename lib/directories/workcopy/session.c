@@ -355,9 +355,9 @@ static bool session_has_texts(const char *const *texts, size_t count)
 static meshsync_status session_check(const struct msy_wc_command *command,
                                      meshsync_workcopy_options *options, meshsync_error *error)
 {
-    static const char *const flags[] = {"force",        "detach",          "copy-links", "merge",
-                                        "allow-erased", "dry-run",         "offline",    "approve",
-                                        "no-files",     "replace-unpulled"};
+    static const char *const flags[] = {"force",        "detach",           "copy-links", "merge",
+                                        "allow-erased", "dry-run",          "offline",    "approve",
+                                        "no-files",     "replace-unpulled", "fetch",      "lines"};
     const uint32_t takes = command->takes | MESHSYNC_WORKCOPY_OFFLINE;
     const size_t flags_count = sizeof flags / sizeof flags[0];
     const char *unwanted = NULL;

@@ -2,7 +2,7 @@
 /* Encodes and validates the record of a version (docs/internals/versions.md). */
 #include "workcopy/versions.h"
 
-enum { VERSION_FORMAT = 1, VERSION_IS_FILE = 1, VERSION_IS_DETACHED = 2 };
+enum { VERSION_FORMAT = 1, VERSION_IS_FILE = 1, VERSION_IS_DETACHED = 2, VERSION_IS_ON_BRANCH = 4 };
 
 bool msy_wc_is_id(meshsync_bytes name)
 {
@@ -26,7 +26,8 @@ meshsync_status msy_wc_version_encode(const struct msy_wc_version *version, stru
     const size_t start = msy_buf_begin(out);
     (void)msy_buf_append_u8(out, VERSION_FORMAT);
     (void)msy_buf_append_u8(out, (uint8_t)((version->is_file ? VERSION_IS_FILE : 0) |
-                                           (version->is_detached ? VERSION_IS_DETACHED : 0)));
+                                           (version->is_detached ? VERSION_IS_DETACHED : 0) |
+                                           (version->is_on_branch ? VERSION_IS_ON_BRANCH : 0)));
     (void)msy_buf_append(out, version->ref.hash, sizeof version->ref.hash);
     (void)msy_buf_append_varint(out, version->depth);
     (void)msy_buf_append_varint(out, version->files);
@@ -69,6 +70,7 @@ meshsync_status msy_wc_version_decode(meshsync_bytes bytes, struct msy_wc_versio
                     count <= MSY_WC_PARENTS_MAX;
     version->is_file = (flags & VERSION_IS_FILE) != 0;
     version->is_detached = (flags & VERSION_IS_DETACHED) != 0;
+    version->is_on_branch = (flags & VERSION_IS_ON_BRANCH) != 0;
     while (is_valid && version->parents_count < count) {
         char *parent = version->parents[version->parents_count++];
         is_valid =

@@ -21,7 +21,9 @@ struct msy_wc_version {
     struct msy_wc_ref ref;
     uint64_t depth; /* Exceeds that of each parent. */
     uint64_t files, bytes;
-    bool is_file, is_detached;
+    bool is_file;
+    bool is_detached;  /* Its push did not move "main". */
+    bool is_on_branch; /* The cause was Git's branch, and not MESHSYNC_WORKCOPY_DETACH. */
     uint32_t parents_count;
     char parents[MSY_WC_PARENTS_MAX][MSY_WC_ID_BYTES];
     char token[2 * MESHSYNC_TOKEN_BYTES_MAX]; /* The data version that was tagged. */
