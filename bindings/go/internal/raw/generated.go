@@ -1157,9 +1157,11 @@ type WorkcopyReport struct {
 	Interrupted   uint64
 	Error         Error
 	Next          *WorkcopyReport
+	Renames       **byte
+	Patch         *byte
 }
 
-var _ [432]int = [unsafe.Sizeof(WorkcopyReport{})]int{}
+var _ [448]int = [unsafe.Sizeof(WorkcopyReport{})]int{}
 var _ [8]int = [unsafe.Offsetof(WorkcopyReport{}.Path)]int{}
 var _ [16]int = [unsafe.Offsetof(WorkcopyReport{}.Directory)]int{}
 var _ [24]int = [unsafe.Offsetof(WorkcopyReport{}.Space)]int{}
@@ -1182,6 +1184,8 @@ var _ [152]int = [unsafe.Offsetof(WorkcopyReport{}.Copies)]int{}
 var _ [160]int = [unsafe.Offsetof(WorkcopyReport{}.Interrupted)]int{}
 var _ [168]int = [unsafe.Offsetof(WorkcopyReport{}.Error)]int{}
 var _ [424]int = [unsafe.Offsetof(WorkcopyReport{}.Next)]int{}
+var _ [432]int = [unsafe.Offsetof(WorkcopyReport{}.Renames)]int{}
+var _ [440]int = [unsafe.Offsetof(WorkcopyReport{}.Patch)]int{}
 
 type WorkcopyVersion struct {
 	Size         int
@@ -1770,7 +1774,7 @@ func (c *Call) WorkcopyPrune(path_ *byte, keep_ uint64, options_ *WorkcopyOption
 
 func (c *Call) WorkcopyReportFree(report_ *WorkcopyReport) {
 	if report_ != nil {
-		report_.Size = 432
+		report_.Size = 448
 	}
 	C.go_meshsync_workcopy_report_free(unsafe.Pointer(report_))
 }

@@ -572,6 +572,8 @@ pub const MESHSYNC_WORKCOPY_OFFLINE: meshsync_workcopy_flag = 64;
 pub const MESHSYNC_WORKCOPY_APPROVE: meshsync_workcopy_flag = 128;
 pub const MESHSYNC_WORKCOPY_NO_FILES: meshsync_workcopy_flag = 256;
 pub const MESHSYNC_WORKCOPY_REPLACE_UNPULLED: meshsync_workcopy_flag = 512;
+pub const MESHSYNC_WORKCOPY_FETCH: meshsync_workcopy_flag = 1024;
+pub const MESHSYNC_WORKCOPY_LINES: meshsync_workcopy_flag = 2048;
 pub type meshsync_workcopy_change = i32;
 pub const MESHSYNC_WORKCOPY_ADDED: meshsync_workcopy_change = 1;
 pub const MESHSYNC_WORKCOPY_MODIFIED: meshsync_workcopy_change = 2;
@@ -3133,11 +3135,15 @@ pub struct meshsync_workcopy_report {
     pub interrupted: u64,
     /// The outcome for this path.
     pub error: meshsync_error,
-    /// A pull of all pins: the next one, or NULL.
+    /// A call for all pins: the next one, or NULL.
     pub next: *const meshsync_workcopy_report,
+    /// diff: NULL, or for each of `files` its other name or "". A rename is a removed and an added file with equal bytes.
+    pub renames: *const *const c_char,
+    /// diff with MESHSYNC_WORKCOPY_LINES: a unified diff of the text files.
+    pub patch: *const c_char,
 }
 default!(meshsync_workcopy_report, size);
-layout!(meshsync_workcopy_report 432: size 0, path 8, directory 16, space 24, version 32, pinned 40, latest 48, versions 56, versions_count 64, files 72, files_count 80, notes 88, notes_count 96, added 104, modified 112, removed 120, bytes 128, heads 136, created 144, copies 152, interrupted 160, error 168, next 424);
+layout!(meshsync_workcopy_report 448: size 0, path 8, directory 16, space 24, version 32, pinned 40, latest 48, versions 56, versions_count 64, files 72, files_count 80, notes 88, notes_count 96, added 104, modified 112, removed 120, bytes 128, heads 136, created 144, copies 152, interrupted 160, error 168, next 424, renames 432, patch 440);
 /// Selects the rows and columns that meshsync_table_to_arrow() reads.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4751,7 +4757,7 @@ unsafe extern "C" {
     pub fn meshsync_workcopy_log(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
     /// List the files that differ between two versions. The report lists those versions.
     pub fn meshsync_workcopy_diff(path: *const c_char, before: *const c_char, after: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Delete old versions for all members, and free their bytes. Their pins stop working. The report lists them. These versions stay: the newest the path's base and pin, the heads and their common ancestor, and those that are detached or have a tag or alias.
+    /// Delete old versions for all members, and free their bytes. Their pins stop working. The report lists them. These versions stay: the newest the path's base and pin, the heads and their common ancestor, and those that have a tag or alias, or were pushed with MESHSYNC_WORKCOPY_DETACH.
     pub fn meshsync_workcopy_prune(path: *const c_char, keep: u64, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
     /// Find the node and the space of a pushed path, for example to invite somebody. The report has `directory`, `space`, `version` and `pinned`.
     pub fn meshsync_workcopy_locate(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
