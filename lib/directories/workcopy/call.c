@@ -11,6 +11,15 @@
 
 enum { CALL_PROGRESS_MS = 100, CALL_PATTERN_BYTES_MAX = 2048 };
 
+/* A later attempt that ended before creating its version has overwritten `pushing`. */
+bool msy_wc_has_unfinished_push(const struct msy_wc_call *call)
+{
+    const struct msy_wc_state *state = &call->record.state;
+    return state->pushing.name[0] != '\0' && state->base.name[0] != '\0' &&
+           (strcmp(state->pushing.name, state->base.name) == 0 ||
+            strcmp(call->pin.version.name, state->base.name) != 0);
+}
+
 meshsync_status msy_wc_no_memory(struct msy_wc_call *call)
 {
     return msy_fail(call->error, MESHSYNC_E_NO_MEMORY, "out of memory");

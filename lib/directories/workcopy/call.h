@@ -60,6 +60,8 @@ static inline bool msy_wc_has_flag(const struct msy_wc_call *call, uint64_t flag
 {
     return (call->options.flags & flag) != 0;
 }
+/* True if the base comes from a push that has failed, so that no pin names the user's work. */
+bool msy_wc_has_unfinished_push(const struct msy_wc_call *call);
 meshsync_status msy_wc_no_memory(struct msy_wc_call *call);
 /* Returns E_INTERNAL if an assertion has failed during the call. That stops a node's own writes,
  * but not those to the user's files, or those through a node in another process. */

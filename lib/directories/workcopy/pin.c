@@ -254,6 +254,12 @@ meshsync_status msy_wc_pin_read(const struct msy_wc_place *place, struct msy_wc_
     const int failure = msy_wc_read_file(place->parent_fd, place->pin_name, &text);
     const meshsync_status status = msy_wc_pin_parse(msy_buf_bytes(&text), place->shown, pin, error);
     msy_buf_fini(&text);
+    if (failure == 0 && status == MESHSYNC_E_CONFLICT && place->is_in_git) {
+        return msy_fail(error, status,
+                        "the pin '%s.mesh' has a Git conflict; a pull merges its two sides, and a "
+                        "push then pins the result",
+                        place->shown);
+    }
     if (failure == 0 || status == MESHSYNC_E_TYPE) {
         return status;
     }

@@ -7,15 +7,16 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "files/ignore.h"
 #include "folder/names.h"
 #include "fs/fs.h"
 #include "fs/tree.h"
 #include "node/git_ignore.h"
-#include "workcopy/git_view.h"
 #include "workcopy/pin.h"
 
 /* A project may hold a huge directory without a pin, and no search is worth minutes. */
 enum { PROJECT_DEPTH_MAX = 16, PROJECT_ENTRIES_MAX = 500000 };
+enum { PROJECT_PINS_BYTES_MAX = 16 * PATH_MAX }; /* One pin is enough for an answer. */
 
 struct project_walk {
     msy_wc_visit_fn visit;
@@ -252,10 +253,13 @@ bool msy_wc_find_outer(const struct msy_wc_place *place, char shown[MSY_WC_SHOWN
         (void)snprintf(search->found, PATH_MAX, "%.*s", (int)len, place->path);
         if (msy_wc_place_open(&search->place, place->alloc, search->found, NULL) == MESHSYNC_OK &&
             project_read_pin(&search->place, &search->pin)) {
-            struct msy_buf patterns;
+            struct msy_buf text, patterns;
+            msy_buf_init(&text, place->alloc, MSY_IGNORE_BYTES_MAX);
             msy_buf_init(&patterns, place->alloc, MSY_IGNORE_SETS_BYTES_MAX);
             (void)snprintf(search->found + len, PATH_MAX - len, "/" MSY_FOLDER_IGNORE_FILE);
-            msy_wc_read_patterns(AT_FDCWD, search->found, &patterns);
+            (void)(msy_wc_read_file(AT_FDCWD, search->found, &text) == 0 &&
+                   msy_ignore_parse(msy_buf_bytes(&text), &patterns) == MESHSYNC_OK);
+            msy_buf_fini(&text);
             is_part =
                 !msy_ignore_match(msy_buf_bytes(&patterns), msy_key_name(place->path + len + 1),
                                   project_type(place->parent_fd, "", place->name, "") == S_IFDIR);
@@ -279,4 +283,26 @@ meshsync_status msy_wc_refuse_part(const struct msy_wc_place *place, const char 
                           "with --only",
                           place->shown, outer, verb)
                : MESHSYNC_OK;
+}
+
+meshsync_status msy_wc_refuse_parent(const struct msy_wc_place *place, meshsync_error *error)
+{
+    char shown[MSY_WC_SHOWN_BYTES] = "";
+    struct msy_buf pins;
+    msy_buf_init(&pins, place->alloc, PROJECT_PINS_BYTES_MAX);
+    if (place->is_in_git && project_type(place->parent_fd, "", place->pin_name, "") == 0 &&
+        project_type(place->parent_fd, "", place->name, "") == S_IFDIR &&
+        project_type(place->parent_fd, "", place->name, "/.git") == 0) {
+        (void)msy_wc_pin_find_all(place->path, &pins, NULL); /* The scan reports its failures. */
+    }
+    if (pins.len > 0) {
+        (void)msy_wc_show((const char *)pins.data + strlen(place->path) + 1, shown);
+    }
+    msy_buf_fini(&pins);
+    return shown[0] == '\0'
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "a pin for '%s' would hide the pin '%s' in it from Git; push the paths "
+                          "inside, or first delete their pins",
+                          place->shown, shown);
 }

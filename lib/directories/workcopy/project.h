@@ -21,5 +21,7 @@ bool msy_wc_find_outer(const struct msy_wc_place *place, char shown[MSY_WC_SHOWN
 /* Returns E_INVALID for such a part, unless it has its own pin. */
 meshsync_status msy_wc_refuse_part(const struct msy_wc_place *place, const char *verb,
                                    meshsync_error *error);
+/* Returns E_INVALID for a directory in Git that has pins inside, unless it has its own pin. */
+meshsync_status msy_wc_refuse_parent(const struct msy_wc_place *place, meshsync_error *error);
 
 #endif

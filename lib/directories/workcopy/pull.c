@@ -5,7 +5,6 @@
 #include <stdio.h>
 
 #include "system/clock.h"
-#include "workcopy/git_view.h"
 #include "workcopy/project.h"
 #include "workcopy/remote.h"
 #include "workcopy/session.h"
@@ -20,7 +19,7 @@ struct pull {
     struct msy_wc_call *call;
     struct msy_wc_goal goal;
     struct msy_wc_heads heads;
-    struct msy_wc_version other; /* The second side of a Git conflict. */
+    struct msy_wc_conflict conflict;
     char only[MSY_WC_ONLY_BYTES_MAX];
     char sides[MSY_WC_HEADS_MAX][MSY_WC_NAME_BYTES]; /* The versions to merge. */
     uint32_t sides_count;
@@ -110,60 +109,47 @@ static meshsync_status pull_merge_sides(struct pull *pull)
     return status;
 }
 
-/* A rebase, cherry-pick or revert applies one commit, so its base need not be the common ancestor
- * of the two versions. Sets *since if it differs. */
-static meshsync_status pull_find_since(struct pull *pull, enum msy_wc_git_work work,
-                                       const char **since)
+/* Outside Git, only the markers are known. Merges their two versions since the common ancestor,
+ * and nothing of a third version in the path. */
+static meshsync_status pull_merge_markers(struct pull *pull)
 {
     struct msy_wc_call *call = pull->call;
-    const struct msy_wc_pin *pin = &call->pin;
-    const char *ours = pin->version.name, *start = pin->common;
-    char ancestor[MSY_WC_ID_BYTES] = "";
-    meshsync_status status = msy_wc_version_resolve(call, pin->other, &pull->other);
-    if (status == MESHSYNC_OK && start[0] == '\0' && pull->other.parents_count == 1) {
-        start = pull->other.parents[0];
+    const char *base = call->record.state.base.name, *ours = call->pin.version.name;
+    meshsync_status status = MESHSYNC_OK;
+    if (!msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE)) {
+        return msy_fail(call->error, MESHSYNC_E_CONFLICT,
+                        "the pin '%s.mesh' has a Git conflict; keep one side, or combine both by "
+                        "pulling with --merge, and then push",
+                        call->shown);
     }
-    if (status == MESHSYNC_OK && msy_wc_is_id(msy_key_name(start))) {
-        status = msy_wc_ancestor(call, &ours, 1, start, ancestor);
-    }
-    /* The commit may have returned to an earlier version. */
-    if (status == MESHSYNC_OK && start[0] != '\0' && strcmp(ancestor, start) == 0) {
-        status = msy_wc_ancestor(call, &start, 1, pin->other, ancestor);
-    }
-    if (status != MESHSYNC_OK ||
-        (work != MSY_WC_REVERTING && start[0] != '\0' && strcmp(ancestor, start) == 0)) {
-        return status;
-    }
-    *since = pin->common;
-    return msy_wc_is_id(msy_key_name(pin->common))
-               ? MESHSYNC_OK
-               : msy_fail(call->error, MESHSYNC_E_CONFLICT,
-                          "the conflict in '%s.mesh' does not show which changes the commit made; "
-                          "run 'git checkout --conflict=diff3' on that pin, and pull again",
-                          call->shown);
-}
-
-/* Merges the two sides of a Git conflict, and nothing of a third version in the path. */
-static meshsync_status pull_resolve_pin(struct pull *pull)
-{
-    struct msy_wc_call *call = pull->call;
-    const struct msy_wc_state *state = &call->record.state;
-    const char *ours = call->pin.version.name, *other = call->pin.other, *since = NULL;
-    const enum msy_wc_git_work work =
-        msy_wc_is_id(msy_key_name(other)) ? msy_wc_git_work(call) : MSY_WC_MERGING;
-    meshsync_status status =
-        work != MSY_WC_MERGING ? pull_find_since(pull, work, &since) : MESHSYNC_OK;
-    if (status == MESHSYNC_OK && strcmp(state->base.name, other) != 0 &&
-        (since != NULL || strcmp(state->base.name, ours) != 0)) {
+    if (strcmp(base, call->pin.other) != 0 && strcmp(base, ours) != 0) {
         struct msy_wc_goal start = pull->goal;
-        start.name = work != MSY_WC_MERGING ? other : ours;
+        start.name = ours;
         start.carries = true;
         status = msy_wc_update(call, &start);
     }
-    pull->goal.since = since;
     pull_add_side(pull, ours);
-    pull_add_side(pull, other);
+    pull_add_side(pull, call->pin.other);
     return status == MESHSYNC_OK ? pull_merge_sides(pull) : status;
+}
+
+/* The tags of a live share have no listings that could be merged into a version. */
+static meshsync_status pull_resolve_pin(struct pull *pull)
+{
+    struct msy_wc_call *call = pull->call;
+    if (!call->place.is_in_git || strcmp(pull->goal.manifest->format, MSY_WC_FORMAT) != 0) {
+        return pull_merge_markers(pull);
+    }
+    pull->goal.name = call->pin.version.name;
+    pull->goal.carries = pull->goal.is_last = true;
+    meshsync_status status = MESHSYNC_OK;
+    /* Otherwise only the addresses or the storage are in conflict. */
+    if (call->pin.other[0] != '\0') {
+        status = msy_wc_conflict_read(call, &pull->conflict);
+        pull->goal.conflict = &pull->conflict;
+        pull->goal.hash = pull->conflict.ours.version.hash;
+    }
+    return status == MESHSYNC_OK ? msy_wc_update(call, &pull->goal) : status;
 }
 
 /* Refuses "main" while there are several heads. A new clone has nothing to merge into, so its
@@ -217,15 +203,13 @@ static meshsync_status pull_choose(struct pull *pull, const char *at)
                    : pull_refuse_heads(call, &pull->heads);
     }
     if (at == NULL && call->pin_error.status == MESHSYNC_E_CONFLICT) {
-        if (!msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE)) {
-            *call->error = call->pin_error;
-            return MESHSYNC_E_CONFLICT;
-        }
         return pull_resolve_pin(pull);
     }
     pull->goal.name = at != NULL ? at : call->pin.version.name;
     pull->goal.hash = at != NULL ? NULL : call->pin.version.hash;
     pull->goal.joins = is_main || (at != NULL && msy_wc_is_head(&pull->heads, at));
+    pull->goal.carries =
+        call->place.is_in_git && (at == NULL || !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE));
     pull->goal.is_last = true;
     return msy_wc_update(call, &pull->goal);
 }
@@ -279,7 +263,7 @@ static meshsync_status pull_run(struct msy_wc_call *call, const struct msy_wc_ma
         status = msy_wc_heads_get(call, &pull->heads);
     }
     status = status == MESHSYNC_OK ? pull_choose(pull, at) : status;
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !call->place.is_in_git) {
         pull_mention_others(pull, at);
     }
     msy_free(call->alloc, pull, sizeof *pull);

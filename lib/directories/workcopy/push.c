@@ -18,8 +18,8 @@
 #include "node/cold_record.h"
 #include "node/node.h"
 #include "secure/crypto.h"
-#include "workcopy/git_view.h"
 #include "workcopy/manifest.h"
+#include "workcopy/merge.h"
 #include "workcopy/new_space.h"
 #include "workcopy/project.h"
 #include "workcopy/recovery_file.h"
@@ -51,10 +51,6 @@ static meshsync_status push_check_options(struct msy_wc_push *push)
                         MSY_WC_MAIN, MSY_WC_ID_PREFIX);
     }
     push->version.is_detached = msy_wc_has_flag(call, MESHSYNC_WORKCOPY_DETACH);
-    if (push->version.is_detached && msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE)) {
-        return msy_fail(call->error, MESHSYNC_E_INVALID,
-                        "--force replaces main, and --detach leaves it alone; choose one");
-    }
     (void)snprintf(push->version.message, sizeof push->version.message, "%s", message);
     (void)snprintf(push->version.tag, sizeof push->version.tag, "%s", tag != NULL ? tag : "");
     const meshsync_status status = tag != NULL ? msy_tag_check_name(tag, call->error) : MESHSYNC_OK;
@@ -73,8 +69,15 @@ static meshsync_status push_check_place(struct msy_wc_call *call, const char *pa
                                 "%s does not exist, so there is nothing to push", place->shown)
                      : msy_fs_fail(place->shown, errno, "reading it", call->error);
     }
+    if (status == MESHSYNC_OK && !place->is_in_git &&
+        msy_wc_has_flag(call, MESHSYNC_WORKCOPY_DETACH) &&
+        msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE)) {
+        status = msy_fail(call->error, MESHSYNC_E_INVALID,
+                          "--force replaces main, and --detach leaves it alone; choose one");
+    }
     status = status == MESHSYNC_OK ? msy_wc_refuse_synced(call) : status;
     status = status == MESHSYNC_OK ? msy_wc_refuse_part(place, "push", call->error) : status;
+    status = status == MESHSYNC_OK ? msy_wc_refuse_parent(place, call->error) : status;
     status = status == MESHSYNC_OK ? msy_wc_storage_check_target(call) : status;
     if (status == MESHSYNC_OK) {
         bool is_decided = false;
@@ -245,7 +248,7 @@ static meshsync_status push_deliver(struct msy_wc_push *push, bool is_required)
     return msy_wc_deliver(push->call, &delivery);
 }
 
-/* Git may have changed the pin since the last pull. Adds a note if the push has replaced a pin
+/* The pin may have changed since the last pull. Adds a note if the push has replaced a pin
  * whose changes the new version lacks. */
 static void push_note_unpulled(struct msy_wc_call *call, const char *pinned)
 {
@@ -294,9 +297,12 @@ static meshsync_status push_finish(struct msy_wc_push *push)
         call->pin.version = pinned;
         return status;
     }
-    push_note_unpulled(call, pinned.name);
-    push_note_unpulled(call, call->pin.other);
-    msy_wc_note_git(call);
+    if (!call->place.is_in_git) {
+        push_note_unpulled(call, pinned.name);
+        push_note_unpulled(call, call->pin.other);
+    }
+    msy_wc_push_note_git(push);
+    msy_wc_conflict_discard(call);
     memset(&state->pushing, 0, sizeof state->pushing);
     status = push_save_record(call);
     msy_wc_listing_sweep(call);
@@ -362,7 +368,8 @@ static meshsync_status push_check_base(struct msy_wc_push *push)
 {
     struct msy_wc_call *call = push->call;
     const struct msy_wc_state *state = &call->record.state;
-    bool is_current = msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE | MESHSYNC_WORKCOPY_DETACH);
+    bool is_current = push->follows_git ||
+                      msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE | MESHSYNC_WORKCOPY_DETACH);
     const meshsync_status status = is_current ? MESHSYNC_OK : push_is_current(push, &is_current);
     if (status != MESHSYNC_OK || is_current) {
         return status;
@@ -390,6 +397,17 @@ static meshsync_status push_check_base(struct msy_wc_push *push)
                     "%s is not based on the latest version, %s: pull with --at main --merge and "
                     "push again, or push with --force to replace it or --detach to leave it",
                     call->shown, push->heads.main);
+}
+
+static meshsync_status push_check_pin(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    bool is_pulled = !call->place.is_in_git || call->pin_error.status == MESHSYNC_E_NOT_FOUND ||
+                     msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE);
+    const meshsync_status status =
+        is_pulled ? MESHSYNC_OK : msy_wc_push_is_pulled(push, &is_pulled);
+    push->lacks_pinned = !is_pulled;
+    return status;
 }
 
 /* ---- The files ---- */
@@ -454,7 +472,7 @@ static meshsync_status push_scan(struct msy_wc_push *push)
     struct msy_wc_entry entry;
     bool has_files = false;
     edits->scan.guards_secrets = true;
-    edits->scan.defers_hashes = call->record.state.only[0] == '\0';
+    edits->scan.defers_hashes = call->record.state.only[0] == '\0' && !push->lacks_pinned;
     edits->scan.follows_no_links = !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_COPY_LINKS);
     meshsync_status status = msy_wc_listing_load(call, &call->record.state.base, &edits->base);
     if (edits->only[0] == '\0' && call->record.state.only[0] == '\0') {
@@ -465,6 +483,7 @@ static meshsync_status push_scan(struct msy_wc_push *push)
                         call->shown);
     }
     status = status == MESHSYNC_OK ? msy_wc_edits_find(call, edits) : status;
+    status = status == MESHSYNC_OK && push->lacks_pinned ? msy_wc_push_adopt_pin(push) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -521,7 +540,8 @@ static meshsync_status push_check_tag(struct msy_wc_push *push, bool is_new, boo
                           call->shown, name);
 }
 
-static meshsync_status push_add_parent(struct msy_wc_push *push, const char *id)
+/* In Git, a replaced head is no parent, but the log still orders it by its depth. */
+static meshsync_status push_add_earlier(struct msy_wc_push *push, const char *id, bool is_parent)
 {
     struct msy_wc_version *version = &push->version;
     for (uint32_t i = 0; i < version->parents_count; i++) {
@@ -531,7 +551,9 @@ static meshsync_status push_add_parent(struct msy_wc_push *push, const char *id)
     }
     const meshsync_status status = msy_wc_version_get(push->call, id, &push->parent);
     if (status == MESHSYNC_OK && push->parent.depth < PUSH_DEPTH_MAX) {
-        memcpy(version->parents[version->parents_count++], id, MSY_WC_ID_BYTES);
+        if (is_parent) {
+            memcpy(version->parents[version->parents_count++], id, MSY_WC_ID_BYTES);
+        }
         version->depth =
             push->parent.depth < version->depth ? version->depth : push->parent.depth + 1;
     }
@@ -544,7 +566,8 @@ static meshsync_status push_describe(struct msy_wc_push *push)
     struct msy_wc_version *version = &push->version;
     const char *parents[MSY_WC_PARENTS_MAX];
     uint8_t unique[MSY_WC_ID_RANDOM_BYTES];
-    size_t count = push_sources(&push->call->record.state, parents);
+    const size_t sources = push_sources(&push->call->record.state, parents);
+    size_t count = sources;
     for (uint32_t i = 0; !version->is_detached && i < push->heads.count; i++) {
         parents[count++] = push->heads.ids[i];
     }
@@ -556,7 +579,7 @@ static meshsync_status push_describe(struct msy_wc_push *push)
     version->bytes = push->files.bytes;
     meshsync_status status = MESHSYNC_OK;
     for (size_t i = 0; status == MESHSYNC_OK && i < count; i++) {
-        status = push_add_parent(push, parents[i]);
+        status = push_add_earlier(push, parents[i], i < sources || !push->follows_git);
     }
     return status;
 }
@@ -588,6 +611,20 @@ static meshsync_status push_record(struct msy_wc_push *push)
     return status == MESHSYNC_OK ? msy_wc_version_get(call, ref->name, &push->base) : status;
 }
 
+/* In Git, a push without changes never rewrites the version, even after a merge. */
+static meshsync_status push_keep_base(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    struct msy_wc_state *state = &call->record.state;
+    const struct msy_wc_ref *ref = &push->base.ref;
+    const meshsync_status status = memcmp(state->base.hash, ref->hash, sizeof ref->hash) != 0
+                                       ? msy_wc_listing_save(call, &push->files, ref->hash)
+                                       : MESHSYNC_OK;
+    state->base = *ref;
+    memset(state->merged, 0, sizeof state->merged);
+    return status == MESHSYNC_OK ? msy_wc_push_move_main(push) : status;
+}
+
 static meshsync_status push_record_if_changed(struct msy_wc_push *push)
 {
     struct msy_wc_call *call = push->call;
@@ -597,10 +634,15 @@ static meshsync_status push_record_if_changed(struct msy_wc_push *push)
     msy_wc_listing_hash(&push->files, version->ref.hash);
     const bool is_new = base->is_pruned ||
                         memcmp(version->ref.hash, base->ref.hash, sizeof base->ref.hash) != 0 ||
-                        (!version->is_detached && strcmp(base->ref.name, push->heads.main) != 0);
-    const meshsync_status status = push_check_tag(push, is_new, &adds_tag);
+                        (!version->is_detached && !push->follows_git &&
+                         strcmp(base->ref.name, push->heads.main) != 0);
+    meshsync_status status = push_check_tag(push, is_new, &adds_tag);
+    status = status == MESHSYNC_OK ? msy_wc_push_record_branch(push) : status;
     if (status != MESHSYNC_OK || is_new) {
         return status == MESHSYNC_OK ? push_record(push) : status;
+    }
+    if (push->follows_git && (status = push_keep_base(push)) != MESHSYNC_OK) {
+        return status;
     }
     if (version->message[0] != '\0' && strcmp(version->message, base->message) != 0) {
         msy_wc_note(call, "nothing has changed, so the version keeps its message");
@@ -646,10 +688,14 @@ static meshsync_status push_steps(struct msy_wc_push *push, const char *path)
     status = status == MESHSYNC_OK && path != NULL ? push_check_place(call, path) : status;
     status = status == MESHSYNC_OK ? msy_wc_open_path(call, path, true) : status;
     status = status == MESHSYNC_OK ? push_open(call) : status;
+    status = status == MESHSYNC_OK && call->space != NULL ? push_find_base(push) : status;
+    status = status == MESHSYNC_OK ? msy_wc_push_ask_git(push) : status;
     if (status == MESHSYNC_OK && call->space != NULL) {
-        status = push_find_base(push);
+        status = push_check_pin(push);
         status = status == MESHSYNC_OK ? push_check_base(push) : status;
-        status = status == MESHSYNC_OK ? push_check_tag(push, false, &is_free) : status;
+    }
+    if (status == MESHSYNC_OK && call->space != NULL && !push->lacks_pinned) {
+        status = push_check_tag(push, false, &is_free);
     }
     status = status == MESHSYNC_OK ? push_scan(push) : status;
     if (status == MESHSYNC_OK && call->space == NULL) { /* A refusal then leaves no space behind. */

@@ -6,6 +6,15 @@
 #include "workcopy/edits.h"
 #include "workcopy/versions.h"
 
+enum { MSY_WC_BRANCH_BYTES = 512 };
+
+/* Names of Git branches. Each may be "". */
+struct msy_wc_branches {
+    char current[MSY_WC_BRANCH_BYTES];
+    char main[MSY_WC_BRANCH_BYTES];     /* The default branch, on which a push moves "main". */
+    char recorded[MSY_WC_BRANCH_BYTES]; /* The default branch of the last such push. */
+};
+
 struct msy_wc_push {
     struct msy_wc_call *call;
     struct msy_wc_heads heads;
@@ -15,10 +24,13 @@ struct msy_wc_push {
     struct msy_wc_edits edits;
     struct msy_wc_listing files; /* Those of the new version, with whole roots and inline data. */
     meshsync_error others;       /* Why another version is undelivered or unchecked, or OK. */
-    bool is_first;               /* The path has a space, but had no pin. */
-    bool resumes;                /* An earlier push has not finished. */
-    bool has_backlog;            /* Some earlier version may be undelivered. */
-    bool trusts_base;            /* Another machine keeps the bytes of the base. */
+    struct msy_wc_branches branches;
+    bool follows_git;  /* Concurrent changes meet in Git, and not among the heads. */
+    bool lacks_pinned; /* The files did not come from the pinned version. */
+    bool is_first;     /* The path has a space, but had no pin. */
+    bool resumes;      /* An earlier push has not finished. */
+    bool has_backlog;  /* Some earlier version may be undelivered. */
+    bool trusts_base;  /* Another machine keeps the bytes of the base. */
 };
 
 /* Turns edits.files into `files`, and makes their bytes durable. */
@@ -27,5 +39,21 @@ meshsync_status msy_wc_push_store(struct msy_wc_push *push);
 meshsync_status msy_wc_push_commit(struct msy_wc_push *push);
 /* Writes the tags, the record and the head of `version` in one change. */
 meshsync_status msy_wc_push_publish(struct msy_wc_push *push);
+
+/* ---- push_git.c ---- */
+
+/* Sets `branches` and `follows_git`, and detaches the version unless it should become "main". */
+meshsync_status msy_wc_push_ask_git(struct msy_wc_push *push);
+/* Records the default branch in the space, for clones that have no origin/HEAD. */
+meshsync_status msy_wc_push_record_branch(struct msy_wc_push *push);
+/* Makes the base "main" and the only head, unless the push is detached. */
+meshsync_status msy_wc_push_move_main(struct msy_wc_push *push);
+/* Tells whether the files came from the pin. Returns E_CONFLICT if its conflict is not merged. */
+meshsync_status msy_wc_push_is_pulled(struct msy_wc_push *push, bool *is_pulled);
+/* Makes the pinned version the base if it equals the base, or the hashed files of `edits`. Returns
+ * E_CONFLICT otherwise. */
+meshsync_status msy_wc_push_adopt_pin(struct msy_wc_push *push);
+/* Adds notes if "main" has stayed, or if a commit would lack the pin or have the files. */
+void msy_wc_push_note_git(struct msy_wc_push *push);
 
 #endif

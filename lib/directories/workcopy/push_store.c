@@ -12,6 +12,7 @@
 struct push_store {
     struct msy_wc_push *push;
     struct msy_wc_listing held;   /* The base as the node has it. */
+    struct msy_wc_listing theirs; /* The same for the other side of the pin's conflict. */
     struct msy_wc_listing erased; /* Files of the base. */
     struct msy_wc_listing traces; /* The scanned files that may have their data. */
     enum msy_wc_sink sink;
@@ -94,7 +95,8 @@ static meshsync_status push_store_all(struct push_store *store)
 {
     struct msy_wc_push *push = store->push;
     struct msy_wc_call *call = push->call;
-    struct msy_wc_join join = {.listings = {&push->edits.files, &store->held, &store->erased}};
+    struct msy_wc_join join = {
+        .listings = {&push->edits.files, &store->held, &store->erased, &store->theirs}};
     meshsync_status status = MESHSYNC_OK;
     msy_wc_phase(call, MESHSYNC_WORKCOPY_READING);
     call->progress.total_files = push->edits.files.count;
@@ -104,10 +106,13 @@ static meshsync_status push_store_all(struct push_store *store)
         if (join.at[0] == NULL || (entry.stamp == 0 && join.at[2] != NULL)) {
             continue;
         }
+        const bool is_theirs =
+            join.at[3] != NULL && (msy_wc_entry_equal(&entry, join.at[3]) || join.at[1] == NULL);
+        const struct msy_wc_entry *held = join.at[is_theirs ? 3 : 1];
         if (entry.stamp != 0) {
-            status = push_store_entry(store, &entry, join.at[1]);
-        } else if (msy_wc_entry_equal(&entry, join.at[1])) {
-            entry = join.entries[1];
+            status = push_store_entry(store, &entry, held);
+        } else if (msy_wc_entry_equal(&entry, held)) {
+            entry = *held;
         } else {
             status = msy_fail(call->error, MESHSYNC_E_FORGOTTEN,
                               "the files of %s outside --only come from %s, which is no longer "
@@ -131,7 +136,8 @@ static meshsync_status push_store_read_base(struct push_store *store)
                                  ? MESHSYNC_OK
                                  : msy_wc_version_files(call, &push->base, &store->held, &is_exact);
     status = msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
-    if (status == MESHSYNC_OK && !is_exact && push->edits.base.count > 0) {
+    if (status == MESHSYNC_OK && (!is_exact || call->pin.other[0] != '\0') &&
+        push->edits.base.count > 0) {
         status = msy_wc_erased_files(call, MSY_WC_FILES, call->record.state.base.name,
                                      &push->edits.base, &store->erased);
     }
@@ -143,6 +149,22 @@ static meshsync_status push_store_read_base(struct push_store *store)
                : status;
 }
 
+/* A partial copy's merge has files of both sides that it has never fetched. */
+static meshsync_status push_store_read_theirs(struct push_store *store)
+{
+    struct msy_wc_push *push = store->push;
+    struct msy_wc_call *call = push->call;
+    bool is_exact = false;
+    if (call->pin.other[0] == '\0' || !call->place.is_in_git) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_wc_version_resolve(call, call->pin.other, &push->parent);
+    if (status == MESHSYNC_OK) {
+        status = msy_wc_version_files(call, &push->parent, &store->theirs, &is_exact);
+    }
+    return msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_wc_push_store(struct msy_wc_push *push)
 {
     struct msy_wc_call *call = push->call;
@@ -152,10 +174,12 @@ meshsync_status msy_wc_push_store(struct msy_wc_push *push)
                                                                           : MSY_WC_INTO_NODE};
     push->files.is_file = push->edits.files.is_file;
     meshsync_status status = push_store_read_base(&store);
+    status = status == MESHSYNC_OK ? push_store_read_theirs(&store) : status;
     status = status == MESHSYNC_OK && uploads ? msy_wc_storage_begin_push(call, push->base.ref.name)
                                               : status;
     status = status == MESHSYNC_OK ? push_store_all(&store) : status;
     msy_wc_listing_fini(&store.held);
+    msy_wc_listing_fini(&store.theirs);
     msy_wc_listing_fini(&store.erased);
     msy_wc_listing_fini(&store.traces);
     if (status == MESHSYNC_OK && store.first_erased[0] != '\0') {

@@ -10,6 +10,7 @@
 
 #include "base/close_on_fork.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "node/git_ignore.h"
 
 #define RECORD_MAGIC "meshwork"
@@ -207,13 +208,14 @@ meshsync_status msy_wc_record_open(struct msy_wc_record *record, const struct ms
     memset(record, 0, sizeof *record);
     record->place = place;
     record->dir_fd = record->lock_fd = -1;
-    if (msy_git_tracks_path(place->parent, MSY_WC_WORK_NAME "/")) {
+    const bool exists = msy_fs_access(place->parent_fd, MSY_WC_WORK_NAME, F_OK) == 0;
+    const int failure = record_open_directory(record, writes);
+    if (exists && failure != EWOULDBLOCK && msy_git_tracks_path(place->parent, MSY_WC_WORK_NAME)) {
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "Git tracks the .meshwork beside '%s', which must describe only this "
                         "machine; remove it with 'git rm -rf .meshwork', and pull again",
                         place->shown);
     }
-    const int failure = record_open_directory(record, writes);
     if (failure == ENOTDIR || failure == ELOOP) {
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "the .meshwork beside '%s' has a link or a file in place of a directory; "

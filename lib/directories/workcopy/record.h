@@ -17,7 +17,9 @@ struct msy_wc_ref {
 /* What the file .meshwork/NAME/record holds. It is all zeros if there is no such file. */
 struct msy_wc_state {
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
-    struct msy_wc_ref base;    /* The version that was last pushed or pulled here. */
+    /* The version that was last pushed or pulled here. Between the pull and the push of a pin's
+     * conflict, it has the name of our side, and the hash of the merge. */
+    struct msy_wc_ref base;
     struct msy_wc_ref pulling; /* The target of an unfinished pull. A push must refuse. */
     struct msy_wc_ref pushing; /* The version that a push is about to create. */
     /* The versions that pulls have merged into the files, up to the first empty name. With the

@@ -216,7 +216,8 @@ meshsync_workcopy_version *msy_wc_report_version(struct msy_wc_call *call,
                                          .bytes = version->bytes};
     shown->marks |= strcmp(heads->main, id) == 0 ? MESHSYNC_WORKCOPY_IS_MAIN : 0u;
     shown->marks |= msy_wc_is_head(heads, id) ? MESHSYNC_WORKCOPY_IS_HEAD : 0u;
-    shown->marks |= version->is_detached ? MESHSYNC_WORKCOPY_IS_DETACHED : 0u;
+    shown->marks |=
+        version->is_detached && !msy_wc_is_head(heads, id) ? MESHSYNC_WORKCOPY_IS_DETACHED : 0u;
     shown->marks |= version->is_pruned ? MESHSYNC_WORKCOPY_IS_PRUNED : 0u;
     if (version->tag[0] != '\0') {
         msy_wc_report_tag(call, shown, version->tag);
@@ -244,7 +245,7 @@ void msy_wc_report_heads(struct msy_wc_call *call, const struct msy_wc_heads *he
 
 void msy_wc_note_heads(struct msy_wc_call *call, const struct msy_wc_heads *heads)
 {
-    if (heads->count > 1) {
+    if (heads->count > 1 && !call->place.is_in_git) {
         (void)msy_wc_heads_fail(call, heads);
         msy_wc_note(call, "%s", call->error->message);
     }

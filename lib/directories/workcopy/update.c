@@ -291,17 +291,7 @@ static meshsync_status update_refuse_traces(struct msy_wc_update *update)
                           first, call->shown);
 }
 
-/* True if the base comes from a push that has failed, so that no pin names the user's work. A later
- * attempt that ended before creating its version has overwritten `pushing`. */
-static bool update_has_unfinished_push(const struct msy_wc_call *call)
-{
-    const struct msy_wc_state *state = &call->record.state;
-    return state->pushing.name[0] != '\0' && state->base.name[0] != '\0' &&
-           (strcmp(state->pushing.name, state->base.name) == 0 ||
-            strcmp(call->pin.version.name, state->base.name) != 0);
-}
-
-/* The files equal the base after such a push, but its changes still count as unpushed. */
+/* The files equal the base after a failed push, but its changes still count as unpushed. */
 static meshsync_status update_protect_push(struct msy_wc_update *update,
                                            const struct msy_wc_goal *goal)
 {
@@ -310,9 +300,9 @@ static meshsync_status update_protect_push(struct msy_wc_update *update,
     const char *ours = base->name;
     char ancestor[MSY_WC_ID_BYTES] = "";
     const bool is_same_data = update_is_same_data(call);
-    if (!update_has_unfinished_push(call) || update->scan.files.count == 0 ||
+    if (!msy_wc_has_unfinished_push(call) || update->scan.files.count == 0 ||
         memcmp(base->hash, update->version.ref.hash, sizeof base->hash) == 0 ||
-        (update->merges ? is_same_data && !goal->carries : update->forces)) {
+        (update->merges ? is_same_data && !update->carries : update->forces)) {
         return MESHSYNC_OK;
     }
     const meshsync_status status =
@@ -321,9 +311,13 @@ static meshsync_status update_protect_push(struct msy_wc_update *update,
     return status != MESHSYNC_OK || strcmp(ancestor, ours) == 0
                ? status
                : msy_fail(call->error, MESHSYNC_E_CONFLICT,
-                          "'%s' has changes whose push has not finished; repeat the push, or "
+                          "'%s' has changes whose push has not finished; repeat the push, %sor "
                           "discard them with --force",
-                          call->shown);
+                          call->shown,
+                          is_same_data && !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE) &&
+                                  goal->conflict == NULL
+                              ? "keep them with --merge, "
+                              : "");
 }
 
 /* ---- Merging ---- */
@@ -365,19 +359,18 @@ static meshsync_status update_find_ancestor(struct msy_wc_update *update,
                          *theirs = update->version.ref.name;
     const size_t count = update_count_merged(state);
     char ancestor[MSY_WC_ID_BYTES] = "";
-    if (goal->carries || update_is_live(update) || !update_is_same_data(call) ||
+    if (update->carries || update_is_live(update) || !update_is_same_data(call) ||
         msy_wc_version_get(call, ours[0], &update->other) == MESHSYNC_E_NOT_FOUND) {
         return MESHSYNC_OK;
     }
-    bool joins = goal->joins || update_has_unfinished_push(call);
+    bool joins = goal->joins || msy_wc_has_unfinished_push(call);
     for (size_t i = 0; i < count; i++) {
         ours[1 + i] = state->merged[i];
         joins = joins || strcmp(state->merged[i], theirs) == 0;
     }
     meshsync_status status = msy_wc_ancestor(call, ours, 1 + count, theirs, ancestor);
-    const char *since = goal->since != NULL ? goal->since : ancestor;
-    if (status != MESHSYNC_OK || strcmp(since, ours[0]) == 0 ||
-        (strcmp(since, theirs) == 0 && !joins)) {
+    if (status != MESHSYNC_OK || strcmp(ancestor, ours[0]) == 0 ||
+        (strcmp(ancestor, theirs) == 0 && !joins)) {
         return status;
     }
     const bool is_emptied = update->scan.files.count == 0 && !msy_wc_selects_none(state->only);
@@ -388,7 +381,7 @@ static meshsync_status update_find_ancestor(struct msy_wc_update *update,
                                        : "restore its files by pulling without --merge");
     }
     update->has_ancestor = true;
-    status = since[0] != '\0' ? update_read_side(update, since, &update->ancestor) : status;
+    status = ancestor[0] != '\0' ? update_read_side(update, ancestor, &update->ancestor) : status;
     /* Files of the base may have to be fetched, for which its saved listing is not enough. */
     return status == MESHSYNC_OK && state->only[0] != '\0'
                ? update_read_side(update, ours[0], &update->base)
@@ -408,6 +401,78 @@ static meshsync_status update_prepare_merge(struct msy_wc_update *update,
     return state->base.name[0] != '\0' ? update_find_ancestor(update, goal) : MESHSYNC_OK;
 }
 
+/* In Git, a plain pull keeps the edits. That needs a base, which says what is an edit, and files
+ * that an interrupted pull has not taken from a third version. */
+static void update_follow_git(struct msy_wc_update *update, const struct msy_wc_goal *goal)
+{
+    const struct msy_wc_call *call = update->call;
+    const struct msy_wc_state *state = &call->record.state;
+    if (!call->place.is_in_git || !goal->carries) {
+        return;
+    }
+    if (update->merges) {
+        update->carries = goal->conflict != NULL || !msy_wc_has_unfinished_push(call);
+    } else {
+        update->merges =
+            !update->forces && state->base.name[0] != '\0' &&
+            (!update->resumes ||
+             (strcmp(state->pulling.name, update->version.ref.name) == 0 &&
+              memcmp(state->pulling.hash, update->version.ref.hash, MESHSYNC_DIGEST_BYTES) == 0));
+    }
+}
+
+/* Replaces the target, which is our side of the pin's conflict, with the merge of both sides. That
+ * keeps our name, unless it equals their version. */
+static meshsync_status update_merge_conflict(struct msy_wc_update *update,
+                                             const struct msy_wc_goal *goal)
+{
+    struct msy_wc_call *call = update->call;
+    const struct msy_wc_conflict *conflict = goal->conflict;
+    struct msy_wc_goal other = *goal;
+    struct msy_wc_listing base = {.count = 0}, ours = update->target, merged = {.count = 0};
+    const struct msy_wc_merge merge = {&base, &ours, &update->target, &update->base,
+                                       msy_wc_conflict_is_merged(call, conflict) ? MSY_WC_TAKE_HELD
+                                       : update->merges && update->forces        ? MSY_WC_TAKE_OTHER
+                                                                                 : MSY_WC_REFUSE};
+    uint8_t hash[MESHSYNC_DIGEST_BYTES];
+    update->target = (struct msy_wc_listing){.count = 0};
+    other.name = conflict->theirs.version.name;
+    other.hash = conflict->theirs.version.hash;
+    meshsync_status status = update_read_target(update, &other);
+    status = status == MESHSYNC_OK ? msy_wc_conflict_base(call, &conflict->base, &base) : status;
+    status = status == MESHSYNC_OK ? msy_wc_merge_listings(call, &merge, &merged) : status;
+    msy_wc_listing_fini(&base);
+    msy_wc_listing_fini(&ours);
+    msy_wc_listing_fini(&update->target);
+    update->target = merged;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_wc_listing_hash(&merged, hash);
+    if (memcmp(hash, other.hash, sizeof hash) != 0) {
+        update->is_unpushed = memcmp(hash, goal->hash, sizeof hash) != 0;
+        status = msy_wc_version_get(call, goal->name, &update->version);
+        memcpy(update->version.ref.hash, hash, sizeof hash);
+    }
+    return status;
+}
+
+/* A cherry-pick or revert takes only some changes of their side, which is then no parent. */
+static meshsync_status update_record_conflict(struct msy_wc_update *update,
+                                              const struct msy_wc_conflict *conflict)
+{
+    struct msy_wc_call *call = update->call;
+    const char *ours = conflict->ours.version.name, *theirs = conflict->theirs.version.name;
+    char ancestor[MSY_WC_ID_BYTES];
+    const meshsync_status status = msy_wc_ancestor(call, &ours, 1, theirs, ancestor);
+    if (conflict->base.other[0] != '\0' || strcmp(ancestor, conflict->base.version.name) == 0) {
+        memcpy(call->record.state.merged[0], theirs, MSY_WC_NAME_BYTES);
+    }
+    return status == MESHSYNC_OK
+               ? msy_wc_conflict_remember(call, conflict, update->version.ref.hash)
+               : status;
+}
+
 /* ---- Applying ---- */
 
 static meshsync_status update_record_target(struct msy_wc_update *update)
@@ -423,16 +488,17 @@ static meshsync_status update_record_target(struct msy_wc_update *update)
             break;
         }
     }
-    if (update->scan.files.count == 0 && !update->merges) {
-        /* A later merge must not take the missing files for deletions. */
+    if (!update->merges &&
+        (update->scan.files.count == 0 || (update->resumes && call->place.is_in_git))) {
+        /* A later merge must not take missing files, or those of a third version, for edits. */
         state->base = (struct msy_wc_ref){.name = ""};
     }
     if (state->base.name[0] == '\0') {
         memcpy(state->space, call->pin.space, sizeof state->space);
         (void)snprintf(state->only, sizeof state->only, "%s", update->only);
+        msy_git_hide_path(call->place.parent, call->place.name, false);
     }
     state->pulling = update->version.ref;
-    msy_git_hide_path(call->place.parent, call->place.name, false);
     return status == MESHSYNC_OK ? msy_wc_record_save(&call->record, call->error) : status;
 }
 
@@ -441,17 +507,24 @@ static meshsync_status update_record_base(struct msy_wc_update *update,
 {
     struct msy_wc_call *call = update->call;
     struct msy_wc_state *state = &call->record.state;
-    const bool is_new = strcmp(state->base.name, update->version.ref.name) != 0;
+    const bool is_new =
+        strcmp(state->base.name, update->version.ref.name) != 0 ||
+        memcmp(state->base.hash, update->version.ref.hash, sizeof state->base.hash) != 0;
     size_t at = 0;
     while (at < update_count_merged(state) &&
            strcmp(state->merged[at], update->version.ref.name) != 0) {
         at++;
     }
-    if (update->has_ancestor && goal->since == NULL && at < MSY_WC_MERGED_MAX) {
+    if (update->has_ancestor && at < MSY_WC_MERGED_MAX) {
         memcpy(state->merged[at], state->base.name, sizeof state->base.name);
-    } else if (!update_is_same_data(call) ||
+    } else if (!update_is_same_data(call) || (call->place.is_in_git && update->carries && is_new) ||
                (!update->merges && (is_new || update->forces || state->pulling.name[0] != '\0'))) {
         memset(state->merged, 0, sizeof state->merged);
+    }
+    if (!update->is_unpushed) {
+        msy_wc_conflict_discard(call);
+    } else if (update_record_conflict(update, goal->conflict) != MESHSYNC_OK) {
+        return call->error->status;
     }
     memcpy(state->space, call->pin.space, sizeof state->space);
     (void)snprintf(state->only, sizeof state->only, "%s", update->only);
@@ -459,7 +532,8 @@ static meshsync_status update_record_base(struct msy_wc_update *update,
     state->pulling = (struct msy_wc_ref){.name = ""};
     /* `pushing` stays only if it names the new base, which then still awaits its delivery.
      * Otherwise the next push would adopt it as the base, and forget this pull. */
-    if (strcmp(state->pushing.name, state->base.name) != 0 || state->merged[0][0] != '\0') {
+    if (strcmp(state->pushing.name, state->base.name) != 0 || state->merged[0][0] != '\0' ||
+        update->is_unpushed) {
         state->pushing = state->pulling;
     }
     return msy_wc_record_save(&call->record, call->error);
@@ -468,7 +542,6 @@ static meshsync_status update_record_base(struct msy_wc_update *update,
 /* Creates the directory for --no-files, where no step does so. */
 static meshsync_status update_make_root(struct msy_wc_call *call)
 {
-    msy_git_hide_path(call->place.parent, call->place.name, false);
     return mkdirat(call->place.parent_fd, call->place.name, 0777) == 0 || errno == EEXIST
                ? MESHSYNC_OK
                : msy_fs_fail(call->shown, errno, "creating it", call->error);
@@ -503,7 +576,8 @@ static meshsync_status update_apply(struct msy_wc_update *update, const struct m
         status = msy_wc_listing_save(
             call, update->named.count > 0 ? &update->named : &update->target, ref->hash);
     }
-    if (status == MESHSYNC_OK && goal->is_last) {
+    /* The markers stay until a push, so that Git cannot commit one side as the merge. */
+    if (status == MESHSYNC_OK && goal->is_last && !update->is_unpushed) {
         call->pin.version = *ref;
         status = msy_wc_pin_write(&call->record, &call->pin, call->error);
         call->pin_error.status = status == MESHSYNC_OK ? status : call->pin_error.status;
@@ -537,7 +611,10 @@ static void update_report(struct msy_wc_update *update, const struct msy_wc_head
         msy_wc_note(call, "'%s' has only the selected files; --only '**' gets all of them",
                     call->shown);
     }
-    if (update->own > 0 || call->record.state.merged[0][0] != '\0') {
+    if (update->own > 0 && update->carries && !update->is_unpushed) {
+        msy_wc_note(call, "kept %" PRIu64 " local change%s of '%s'; --force discards local changes",
+                    update->own, update->own > 1 ? "s" : "", call->shown);
+    } else if (update->own > 0 || update->is_unpushed || call->record.state.merged[0][0] != '\0') {
         msy_wc_note(call, "'%s' now has merged changes that the pin lacks; push to record them",
                     call->shown);
     }
@@ -549,6 +626,10 @@ static meshsync_status update_run(struct msy_wc_update *update, const struct msy
                                          &update->erased, &update->scan.files};
     meshsync_status status = update_read_target(update, goal);
     status = status == MESHSYNC_OK ? update_read_base(update) : status;
+    if (status == MESHSYNC_OK && goal->conflict != NULL) {
+        status = update_merge_conflict(update, goal);
+    }
+    update_follow_git(update, goal);
     status = status == MESHSYNC_OK ? update_scan(update) : status;
     status = status == MESHSYNC_OK ? update_protect_push(update, goal) : status;
     status = status == MESHSYNC_OK && update->merges ? update_refuse_traces(update) : status;
@@ -582,6 +663,7 @@ meshsync_status msy_wc_update(struct msy_wc_call *call, const struct msy_wc_goal
     update->only = goal->only;
     update->merges = msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE);
     update->forces = msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE);
+    update->carries = goal->carries;
     update->resumes = call->record.state.pulling.name[0] != '\0';
     update->staged_fd = -1;
     const meshsync_status status = update_run(update, goal);

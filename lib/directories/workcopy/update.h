@@ -6,6 +6,7 @@
 
 #include "workcopy/confined.h"
 #include "workcopy/manifest.h"
+#include "workcopy/merge.h"
 #include "workcopy/report.h"
 #include "workcopy/scan.h"
 
@@ -21,10 +22,9 @@ struct msy_wc_goal {
     const uint8_t *hash; /* The listing hash that the pin requires, or NULL. */
     /* These two say which local changes a merge keeps. */
     bool joins;   /* Keeps the base's changes even if `name` is its ancestor. */
-    bool carries; /* Keeps only the unpushed changes. */
-    /* Unless NULL, a merge keeps only the changes since this version, as for a cherry-pick, and
-     * does not make the base a parent of the next push. */
-    const char *since;
+    bool carries; /* Keeps only the unpushed changes. In Git, that needs no flag. */
+    /* Unless NULL, the target is the merge of its sides, of which `name` is ours. */
+    const struct msy_wc_conflict *conflict;
     bool is_last; /* True for the last update of a pull, which writes the pin. */
 };
 
@@ -53,6 +53,8 @@ struct msy_wc_update {
     struct msy_wc_listing erased; /* The files of `base` that have been erased since. */
     struct msy_wc_listing named;  /* If `target` is a single file, that file under its name. */
     bool merges, forces, lacks_erased;
+    bool carries;      /* A merge keeps only the edits since the base, as a checkout does. */
+    bool is_unpushed;  /* `target` is the merge of a conflict, which no version has. */
     bool resumes;      /* An earlier pull was interrupted. */
     bool has_ancestor; /* A merge compares with `ancestor` instead of `base`. */
     bool is_base_kept; /* There is no base, or the node still has its tag. */

@@ -24,7 +24,7 @@ static const char *const plan_texts[PLAN_PROBLEMS][2] = {
     {"has changes that are not pushed",
      "push them, keep them with --merge, or discard them with --force"},
     {"has files that both sides changed",
-     "copy yours elsewhere, and add --force to --merge to take theirs"},
+     "copy yours elsewhere, and pull with --merge --force to take theirs"},
     {"needs files for the merge that are not selected", "add --only '**'"},
     {"has files that no kept version has", "copy them elsewhere, or discard them with --force"},
     {"has files that its node has lost",
@@ -104,6 +104,8 @@ static meshsync_status plan_refuse(const struct plan *plan)
                 i == PLAN_EDITED && call->pin_error.status == MESHSYNC_E_NOT_FOUND &&
                         !call->record.exists
                     ? "name another path, keep them with --merge, or discard them with --force"
+                : i == PLAN_EDITED && call->place.is_in_git
+                    ? "keep them with --merge, or discard them with --force"
                     : plan_texts[i][1]);
         }
     }
@@ -195,7 +197,9 @@ static meshsync_status plan_replace(struct plan *plan)
     /* After an interruption, the files may come from any version. */
     if (!update->forces && !update->resumes) {
         const bool returns = msy_wc_has_bytes(wanted) && plan_is_deleted(plan);
-        if (is_edited) {
+        /* In Git, only a path without a base gets here, such as one from a job's cache. Its files
+         * are no edits if a version has them. */
+        if (is_edited && !update->call->place.is_in_git) {
             plan_object(plan, PLAN_EDITED, local,
                         base != NULL || target != NULL ? MESHSYNC_WORKCOPY_MODIFIED
                                                        : MESHSYNC_WORKCOPY_ADDED);
@@ -217,6 +221,11 @@ static const struct msy_wc_entry *plan_ours(const struct plan *plan,
         return at[PLAN_LOCAL];
     }
     if (at[PLAN_ERASED] != NULL || msy_wc_has_bytes(at[PLAN_LOCAL])) {
+        return ancestor;
+    }
+    /* Like Git, restore a deleted file that has changed. */
+    if (update->carries && update->call->place.is_in_git &&
+        !msy_wc_entry_equal(at[PLAN_TARGET], ancestor)) {
         return ancestor;
     }
     /* The interrupted pull may have removed the file, or emptied the directory. */

@@ -19,6 +19,7 @@
 /* Patterns beyond this much of a user's file would not be found again. */
 enum { GIT_FILE_BYTES_MAX = 1 << 20 };
 enum { GIT_LINE_BYTES_MAX = 1024 };
+enum { GIT_BRANCHES_BYTES_MAX = 32 << 20 }; /* A line for each of about 100,000 branches. */
 
 #define GIT_HEADING "# The secret key and the data of a meshsync node.\n"
 #define GIT_HEX4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
@@ -57,6 +58,7 @@ struct git_patterns {
     const char *prefix;  /* NULL for the directory's .gitignore, or its path in info/exclude. */
     const char *heading; /* NULL for that of a node. */
     bool is_shared;      /* The .gitignore is meant to be committed. */
+    bool withdraws;      /* The first line must not apply, even if it was added earlier. */
     bool has_added;      /* Result. */
     bool is_lasting;     /* Result: the .gitignore ignores itself, so Git will not revert it. */
 };
@@ -69,14 +71,31 @@ static mode_t git_type_of(int dir_fd, const char *name)
 }
 
 /* `text` begins with a line feed. */
+static const char *git_find_line(const char *text, const char *line)
+{
+    const char *at = strstr(text, line);
+    while (at != NULL && (at[-1] != '\n' || strchr("\r\n", at[strlen(line)]) == NULL)) {
+        at = strstr(at + 1, line);
+    }
+    return at;
+}
+
 static bool git_has_line(const char *text, const char *line)
 {
-    for (const char *at = strstr(text, line); at != NULL; at = strstr(at + 1, line)) {
-        if (at[-1] == '\n' && strchr("\r\n", at[strlen(line)]) != NULL) {
-            return true;
-        }
+    return git_find_line(text, line) != NULL;
+}
+
+/* Turns the line into a comment, which takes one atomic write. Without its heading, the line is
+ * the user's. */
+static void git_withdraw(const struct git_patterns *patterns, const char *text, int fd)
+{
+    char lines[GIT_LINE_BYTES_MAX];
+    const int len = snprintf(lines, sizeof lines, "%s%s%s", patterns->heading, patterns->prefix,
+                             patterns->lines[0]);
+    const char *found = len < (int)sizeof lines ? git_find_line(text, lines) : NULL;
+    if (found != NULL && fcntl(fd, F_SETFL, 0) == 0) { /* O_APPEND would override the offset. */
+        (void)!pwrite(fd, "#", 1, found - (text + 1) + (off_t)strlen(patterns->heading));
     }
-    return false;
 }
 
 static void git_add(struct msy_buf *out, const char *text)
@@ -133,7 +152,11 @@ static bool git_complete(struct git_patterns *patterns, int fd, size_t size, boo
                 text[i] = '\n';
             }
         }
-        git_list_missing(patterns, text, is_new, &missing);
+        if (patterns->withdraws) {
+            git_withdraw(patterns, text, fd);
+        } else {
+            git_list_missing(patterns, text, is_new, &missing);
+        }
         good = msy_buf_end(&missing, 0) == MESHSYNC_OK;
     }
     if (good && missing.len > 0) {
@@ -332,7 +355,21 @@ bool msy_git_is_around(char *path)
     return git_fd >= 0;
 }
 
-static void git_hide_name(const char *directory, const char *name, const char *heading, bool is_new)
+static bool git_is_around(const char *directory)
+{
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    char *path = msy_new(&alloc, PATH_MAX);
+    const bool is_around = path != NULL && snprintf(path, PATH_MAX, "%s", directory) < PATH_MAX &&
+                           msy_git_is_around(path);
+    msy_free(&alloc, path, PATH_MAX);
+    return is_around;
+}
+
+enum git_hiding { GIT_IN_GITIGNORE = 1, GIT_IN_EXCLUDE = 2, GIT_NOT_IN_EXCLUDE = 4 };
+
+static void git_hide_name(const char *directory, const char *name, const char *heading,
+                          unsigned hiding)
 {
     char line[2 * NAME_MAX + 2] = "/";
     const char *const lines[] = {line, NULL};
@@ -351,10 +388,11 @@ static void git_hide_name(const char *directory, const char *name, const char *h
     const int fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
     struct git_patterns patterns = {
         .lines = lines, .node_fd = fd, .dir_fd = -1, .heading = heading, .is_shared = true};
-    if (is_new) {
+    if ((hiding & GIT_IN_GITIGNORE) != 0) {
         git_update(&patterns, fd, MSY_GIT_IGNORE_NAME);
     }
-    if (git_fd >= 0) {
+    patterns.withdraws = (hiding & GIT_NOT_IN_EXCLUDE) != 0;
+    if (git_fd >= 0 && (patterns.withdraws || (hiding & GIT_IN_EXCLUDE) != 0)) {
         git_exclude(&patterns, git_fd, below);
     }
     msy_fs_close(git_fd);
@@ -362,9 +400,50 @@ static void git_hide_name(const char *directory, const char *name, const char *h
     msy_free(&alloc, path, PATH_MAX);
 }
 
+/* Returns E_NOT_FOUND if no local or remote branch has this name in its last commit. */
+static meshsync_status git_find_in_branches(const char *directory, const char *name)
+{
+    struct msy_alloc alloc;
+    struct msy_buf out, objects;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&out, &alloc, GIT_BRANCHES_BYTES_MAX);
+    msy_buf_init(&objects, &alloc, GIT_BRANCHES_BYTES_MAX);
+    struct msy_git_command command = {.directory = directory,
+                                      .args = MSY_GIT_ARGS("for-each-ref", "--format=%(objectname)",
+                                                           "refs/heads", "refs/remotes")};
+    meshsync_status status = msy_git_run(&command, &out, NULL);
+    for (char *rest = (char *)out.data, *id; status == MESHSYNC_OK && *rest != '\0';) {
+        id = strsep(&rest, "\n");
+        git_add(&objects, id);
+        git_add(&objects, ":./");
+        git_add(&objects, name);
+        git_add(&objects, "\n");
+        status = rest != NULL ? msy_buf_end(&objects, 0) : MESHSYNC_E_IO;
+    }
+    command.args = MSY_GIT_ARGS("cat-file", "--batch-check=%(objecttype)");
+    command.input = msy_buf_bytes(&objects);
+    status = status == MESHSYNC_OK && objects.len > 0 ? msy_git_run(&command, &out, NULL) : status;
+    bool has = false;
+    for (char *rest = (char *)out.data, *line;
+         status == MESHSYNC_OK && (line = strsep(&rest, "\n")) != NULL;) {
+        has = has || strcmp(line, "tree") == 0 || strcmp(line, "blob") == 0;
+    }
+    msy_buf_fini(&objects);
+    msy_buf_fini(&out);
+    return status == MESHSYNC_OK && !has ? MESHSYNC_E_NOT_FOUND : status;
+}
+
+/* info/exclude keeps the files out of commits from before the pin. But it applies to all branches,
+ * so on one that tracks the path, 'git add' would skip new files. */
 void msy_git_hide_path(const char *directory, const char *name, bool is_new)
 {
-    git_hide_name(directory, name, "# Fetched by 'meshnode pull'.\n", is_new);
+    const meshsync_status tracked =
+        git_is_around(directory) ? git_find_in_branches(directory, name) : MESHSYNC_E_NOT_FOUND;
+    git_hide_name(directory, name, "# Fetched by 'meshnode pull'.\n",
+                  (is_new || tracked == MESHSYNC_OK ? GIT_IN_GITIGNORE : 0u) |
+                      (tracked == MESHSYNC_OK            ? GIT_NOT_IN_EXCLUDE
+                       : tracked == MESHSYNC_E_NOT_FOUND ? GIT_IN_EXCLUDE
+                                                         : 0u));
 }
 
 void msy_git_hide_secret(const char *file)
@@ -379,21 +458,14 @@ void msy_git_hide_secret(const char *file)
             : NULL;
     if (slash != NULL && strpbrk(slash, "\r\n") == NULL) {
         *slash = '\0';
-        git_hide_name(path, slash + 1, GIT_HEADING, false);
+        git_hide_name(path, slash + 1, GIT_HEADING, GIT_IN_EXCLUDE);
     }
     msy_free(&alloc, path, PATH_MAX);
 }
 
 bool msy_git_tracks_path(const char *directory, const char *name)
 {
-    struct msy_alloc alloc;
     bool tracks = false;
-    msy_alloc_init(&alloc, NULL, NULL, 0);
-    char *path = msy_new(&alloc, PATH_MAX);
-    if (path != NULL && snprintf(path, PATH_MAX, "%s", directory) < PATH_MAX &&
-        msy_git_is_around(path)) {
-        (void)msy_git_tracks(directory, name, &tracks, NULL);
-    }
-    msy_free(&alloc, path, PATH_MAX);
-    return tracks;
+    return git_is_around(directory) &&
+           msy_git_tracks(directory, name, &tracks, NULL) == MESHSYNC_OK && tracks;
 }

@@ -24,7 +24,8 @@ int msy_git_find(char *path, char **below);
 bool msy_git_is_around(char *path);
 /* In these two, `directory` is absolute and has no links. False if Git cannot tell. */
 bool msy_git_tracks_path(const char *directory, const char *name);
-/* Hides a path that has versions: in info/exclude, and if `is_new` in a .gitignore to commit. */
+/* Hides a path that has versions: in info/exclude unless a branch tracks it, and in that case or if
+ * `is_new`, in a .gitignore to commit. */
 void msy_git_hide_path(const char *directory, const char *name, bool is_new);
 /* Adds an existing file that holds a key, or a storage, to info/exclude. Follows links. */
 void msy_git_hide_secret(const char *file);

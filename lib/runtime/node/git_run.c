@@ -43,7 +43,7 @@ struct git_child {
     char program[PATH_MAX];
     const char *args[GIT_ARGS_MAX];
     char step[GIT_STEP_BYTES];
-    char message[GIT_MESSAGE_BYTES_MAX];
+    char errors[GIT_MESSAGE_BYTES_MAX];
 };
 
 static bool git_starts_with(const char *text, const char *prefix)
@@ -148,8 +148,8 @@ static meshsync_status git_read_stream(struct git_child *child, struct pollfd *s
         msy_fs_close(stream->fd);
         stream->fd = -1;
     } else if (stream != child->own) {
-        const size_t len = strlen(child->message);
-        (void)snprintf(child->message + len, sizeof child->message - len, "%.*s", (int)got,
+        const size_t len = strlen(child->errors);
+        (void)snprintf(child->errors + len, sizeof child->errors - len, "%.*s", (int)got,
                        child->step);
     } else {
         return msy_buf_append(out, child->step, (size_t)got);
@@ -190,8 +190,8 @@ static meshsync_status git_collect(struct git_child *child, struct msy_buf *out,
 /* Warnings may precede the line that names the cause. */
 static meshsync_status git_fail(struct git_child *child, int outcome, meshsync_error *error)
 {
-    char *fatal = strstr(child->message, "fatal: ");
-    char *cause = fatal != NULL ? fatal + strlen("fatal: ") : child->message;
+    char *fatal = strstr(child->errors, "fatal: ");
+    char *cause = fatal != NULL ? fatal + strlen("fatal: ") : child->errors;
     cause[strcspn(cause, "\n")] = '\0';
     for (char *at = cause; *at != '\0'; at++) {
         *at = *at >= ' ' && *at <= '~' ? *at : (char)'?';
