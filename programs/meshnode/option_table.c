@@ -385,7 +385,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                       "get only these files from now on, e.g. 'val/**', or '**' for all", 0},
     [CLI_OPT_FORCE] = {"force", NULL, "discard unpushed edits and extra files", 0},
     [CLI_OPT_FORCE_DISCARD] = {"force", NULL, "go on even if the only copy of data is lost", 0},
-    [CLI_OPT_DETACH] = {"detach", NULL, "leave 'main' alone, as for a Git branch", 0},
+    [CLI_OPT_DETACH] = {"detach", NULL, "record a version, but leave 'main' alone", 0},
     [CLI_OPT_MERGE] = {"merge", NULL, "keep your changes, unless both sides changed a file", 0},
     [CLI_OPT_ALLOW_ERASED] = {"allow-erased", NULL, "accept that erased files are missing", 0},
     [CLI_OPT_NO_FILES] = {"no-files", NULL, "download no files, but let a push add some", 0},

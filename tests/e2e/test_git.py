@@ -129,6 +129,8 @@ def unwritable(checks: Checks, place: Place) -> None:
     must(node, "space", "create", "s")
     checks.equal(patterns.read_text(), "mine\n", "a link is not followed")
     checks.that("may stage" in node.run("doctor").out, "doctor notes the missing patterns")
+    without = node.run("doctor", env={**os.environ, "PATH": "/nonexistent"})
+    checks.that("cannot tell" in without.out, "doctor notes that it lacks git", without)
     (top / ".git/index").write_bytes(b"DIRC\0\0\0\x09" + bytes(24))
     checks.that("cannot tell" in node.run("doctor").out, "doctor notes an unknown index")
 
@@ -137,7 +139,7 @@ def tracked(checks: Checks, place: Place, top: Path, *convert: str) -> None:
     node = node_at(place, top / "it's a/node")
 
     def findings() -> list[dict[str, str]]:
-        report = node.json("doctor", env={**os.environ, "PATH": "/nonexistent"}).one()
+        report = node.json("doctor").one()
         checks.that("git" not in str(report["notes"]), "no note", report)
         return [found for found in report["findings"] if found["code"] == "key-in-git"]
 
@@ -170,8 +172,6 @@ def test(checks: Checks) -> None:
         reverted(checks, place)
         unwritable(checks, place)
         tracked(checks, place, repository(place, "plain"))
-        tracked(checks, place, repository(place, "v4"), "--index-version", "4")
-        tracked(checks, place, repository(place, "split"), "--split-index")
         tracked(checks, place, repository(place, "sha256", "--object-format=sha256"),
                 "--split-index", "--index-version", "4")
         top = repository(place, "outer")

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Pushed paths survive the daily work in a Git project. Git itself is the oracle for what a commit
-contains, and for the result of a rebase, cherry-pick or revert. Arguments select cases."""
+contains. Arguments select cases."""
 
 import fcntl
 import shutil
@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 from support import MESHNODE, Place, main, until
-from working_copies import User, noise, read_tree
+from working_copies import User, noise
 
 ONE = {"a": noise(1), "sub/b": b"1"}
 
@@ -63,45 +63,6 @@ def ignored_pins(ada):
     says(ada, "git rm", "push", "data/d")
     ada.git("add", "-f", "data/d.mesh")
     says(ada, "Git", "push", "data/d", expected=False)
-
-
-def replayed(ada):
-    """Git tracks a twin of the path."""
-    def commit(name, *words):
-        ada.must("pull", "p/d")
-        for path in ("p/d", "p/twin"):
-            ada.add({name: noise(name)}, path)
-        says(ada, "the pin named", "push", "d", *words, expected=False)
-        ada.commit()
-
-    def resolve(*words, needs_base=False):
-        ada.git("-c", "core.editor=true", *words, check=False)
-        if needs_base:
-            ada.refuses("--conflict=diff3", "--merge", path="p/d")
-            ada.git("checkout", "--conflict=diff3", "d.mesh")
-        ada.pulls(read_tree(ada.home / "p/twin"), "--merge", path="p/d")
-        says(ada, "the pin named", "push", "d", "--detach", expected=False)
-        ada.commit()
-
-    ada.add(ONE, "p/twin")
-    ada.push(ONE, path="p/d")
-    ada.commit()
-    ada.git("branch", "side")
-    commit("m1")
-    commit("m2")
-    ada.git("checkout", "side")
-    commit("s1", "--detach")
-    commit("s2", "--detach")
-    ada.git("checkout", "-b", "rebased")
-    resolve("rebase", "main")
-    resolve("rebase", "--continue")
-    ada.git("rebase", "--continue")
-    ada.git("checkout", "main")
-    resolve("revert", "main~1", needs_base=True)
-    resolve("cherry-pick", "side", needs_base=True)
-    resolve("merge", "side")
-    ada.git("checkout", "rebased")
-    says(ada, "the pin named", "push", "d", "--detach")
 
 
 def backups(ada):
@@ -157,7 +118,7 @@ def unadmitted(ada):
 
 
 def test(checks):
-    for case in (moved, parts, ignored_pins, replayed, backups, busy, unadmitted):
+    for case in (moved, parts, ignored_pins, backups, busy, unadmitted):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("projects") as place:
                 ada = User(checks, place, case.__name__)

@@ -255,7 +255,6 @@ def in_git(ada):
     ada.refuses("Git tracks", path="w" + path[1:])
 
     ada.git("-c", "merge.conflictStyle=diff3", "merge", "side", check=False)
-    ada.refuses("Git conflict", path=path)
     merged = {**TWO, "side": b"s"}
     ada.pulls(merged, "--merge", path=path)
     ada.must("push", path)
@@ -267,14 +266,29 @@ def in_git(ada):
     ben = User(ada.checks, ada.place, "ben")
     ben.git("clone", "-c", "core.autocrlf=true", ada.home / "p", "p", cwd=".")
     ben.refuses("ticket", path=path)
-    answer = ben.must("clone", ticket, cwd="p")
+    ben.must("clone", ticket, cwd="p")
     ben.has(merged, "a clone follows the pin that Git has brought", path)
-    ada.checks.that("newer" in answer.out + answer.err, "it mentions the newer version", answer)
     ada.checks.equal(ben.git("status", "-s"), "", "it leaves the repository clean")
     server.stop()
     ben.must("content", "clean", path, "--cache")
     os.rename(ben.home / "p", ben.home / "q")
     ben.pulls(renamed, "--at", "renamed", "--offline", path="q" + path[1:])
+
+
+def markers_outside_git(ada):
+    ada.push(ONE)
+    first = ada.text("d.mesh")
+    ada.push({**ONE, "side": b"s"}, "--detach")
+    theirs = ada.text("d.mesh")
+    ada.write("d.mesh", first)
+    ada.pulls(ONE)
+    ada.push(TWO)
+    ada.write("d.mesh", f"<<<<<<<\n{ada.text('d.mesh')}=======\n{theirs}>>>>>>>\n")
+    ada.refuses("Git conflict")
+    ada.pulls({**TWO, "side": b"s"}, "--merge")
+    ada.must("push", "d")
+    ada.write("d.mesh", first)
+    ada.checks.that("newer" in ada.pulls(ONE), "a pull mentions the newer version")
 
 
 def selected_merge(ada):
@@ -407,8 +421,8 @@ def kept(ada):
 
 def test(checks):
     for case in (shapes, edits, ignored, links, pins, forged, pruned_and_erased,
-                 erased_under_another_name, in_git, restored_node, selected_merge, partial_push,
-                 three_heads, model, kept):
+                 erased_under_another_name, in_git, markers_outside_git, restored_node,
+                 selected_merge, partial_push, three_heads, model, kept):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("pull") as place:
                 case(User(checks, place, case.__name__))

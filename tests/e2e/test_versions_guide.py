@@ -79,6 +79,11 @@ def value(words, option):
     return words[words.index(option) + 1] if option in words else None
 
 
+def merged(base, ours, theirs):
+    return {name: side[name] for name in {*ours, *theirs}
+            for side in [ours if theirs.get(name) == base.get(name) else theirs] if name in side}
+
+
 def shell(machine, line, cwd="repo"):
     return command(None, "-c", line, program="bash", cwd=machine.home / cwd, env=machine.env,
                    seconds=180)
@@ -88,13 +93,13 @@ class Month:
     def __init__(self, checks, place, transport):
         self.checks, self.place, self.transport = checks, place, transport
         self.random = random.Random(1)
-        self.trees, self.ancestors = {}, {}  # By version, oldest first.
+        self.trees = {}  # By version, oldest first.
         self.names, self.detached, self.pruned = {}, set(), set()
-        self.known = {"ada": set(), "ben": set()}  # The versions that a working copy includes.
+        self.base = {"ada": {}, "ben": {}}  # The files of the last push or pull.
         self.absent = {"ada": {}, "ben": {}}  # The files that a partial copy has not pulled.
         self.values = {}  # For the guide's placeholders.
         self.origin = place.path("origin")
-        self.people = {name: self.machine(name) for name in self.known}
+        self.people = {name: self.machine(name) for name in self.base}
         for name, machine in self.people.items():
             machine.write("new.jpg", self.random.randbytes(300_000))
             self.must(machine, f"git init --bare {self.origin} && git clone {self.origin} repo",
@@ -127,10 +132,10 @@ class Month:
 
     def pushed(self, who, words, tree):
         version, = ids(self.people[who].text("repo/images.mesh"))
-        self.checks.that(version not in self.trees, f"{words} pins a new version")
-        self.trees[version] = self.absent[who] | tree
-        self.known[who] = self.ancestors[version] = self.known[who] | {version}
-        if "--detach" in words:
+        tree = self.absent[who] | tree
+        self.checks.equal(self.trees.setdefault(version, tree), tree, f"{words} pins the files")
+        self.base[who] = tree
+        if self.must(self.people[who], "git branch --show-current") != "main\n":
             self.detached.add(version)
         else:
             self.names["main"] = version
@@ -142,19 +147,17 @@ class Month:
         at = value(words, "--at")
         version = self.names[at] if at else pinned[-1]
         theirs = self.trees[version]
-        if "--merge" in words:
-            common = self.known[who] & self.ancestors[version]
-            base = [tree for name, tree in self.trees.items() if name in common][-1]
-            self.known[who] = self.known[who] | self.ancestors[version]
-            return {name: side[name] for name in {*mine, *theirs}
-                    for side in [mine if theirs.get(name) == base.get(name) else theirs]
-                    if name in side}
-        self.known[who] = self.ancestors[version]
-        self.checks.equal(ids(self.people[who].text("repo/images.mesh")), [version], "the pin")
+        if len(pinned) > 1:
+            common, = ids(self.must(self.people[who], "git show :1:images.mesh"))
+            theirs = merged(self.trees[common], self.trees[pinned[0]], theirs)
+        else:
+            self.checks.equal(ids(self.people[who].text("repo/images.mesh")), [version], "the pin")
+        result = merged(self.base[who], self.absent[who] | mine, theirs)
+        self.base[who] = theirs
         prefix = (value(words, "--only") or "").removesuffix("**")
         self.absent[who] = {name: item for name, item in theirs.items()
                             if "--no-files" in words or not name.startswith(prefix)}
-        return {name: item for name, item in theirs.items() if name not in self.absent[who]}
+        return {name: item for name, item in result.items() if name not in self.absent[who]}
 
     def step(self, who, line, shown=""):
         code = int(line.partition("# exits with ")[2] or 0)
@@ -180,6 +183,8 @@ class Month:
                              f"{line} speaks of paths and versions", answer)
         if code == 0 and words[1] == "push":
             self.pushed(who, words, wanted)
+            self.checks.equal(machine.must("status", "repo/images", "--json").one()["latest"],
+                              self.names["main"], f"main after {line}")
         elif code == 0 and words[1] in ("pull", "clone"):
             wanted = self.pulled(who, words, wanted, ids(pin))
         else:

@@ -140,8 +140,8 @@ def push(path: LocalPath, *, to: LocalPath | None = None, tag: str | None = None
         tag: A permanent name for the version.
         message: A description of the version.
         only: Record only the changes of the files that match these patterns.
-        force: Replace versions that others have pushed meanwhile.
-        detach: Accept any base, and leave "main" alone, as for a Git branch.
+        force: Replace versions that others have pushed meanwhile, or a pin that is not pulled.
+        detach: Leave "main" alone. Outside Git, also accept any base.
         copy_links: Record the targets of links that lead out of the path.
         approve: Include the files that a pulled .meshignore has stopped ignoring.
         replace_unpulled: Replace files that a partial copy has not pulled.
@@ -154,7 +154,8 @@ def push(path: LocalPath, *, to: LocalPath | None = None, tag: str | None = None
         progress: True to print the progress, or a function that receives each Progress.
 
     Raises:
-        Conflict: Somebody has pushed meanwhile. First call pull(path, at="main", merge=True).
+        Conflict: In Git, the pin has changed: first call pull(path). Elsewhere, somebody has pushed
+            meanwhile: first call pull(path, at="main", merge=True).
         Timeout: This is a clone, and no other machine holds the version yet. The pin is unchanged.
     """
     return _call("push", path, node, tag=tag, message=message, only=only, force=force,
@@ -190,7 +191,7 @@ def pull(path: LocalPath | None = None, *, at: str | None = None,
         only: Get only the files that match these patterns. Later pulls do so too, until "**".
         no_files: Get no files, now and in later pulls. A push then adds the files that you create.
         force: Discard local changes.
-        merge: Keep local changes, and merge by file.
+        merge: Keep local changes, and merge by file. In Git, that is the default.
         allow_erased: Accept that erased files are missing.
         key: A read key, which needs no node. The default is $MESHNODE_KEY.
 

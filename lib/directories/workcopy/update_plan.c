@@ -261,7 +261,9 @@ static meshsync_status plan_merge(struct plan *plan)
         /* Our change would be lost: outside the selection, a push takes files from its base. */
         plan_object(plan, PLAN_UNSELECTED, either, MESHSYNC_WORKCOPY_CONFLICT);
     }
-    update->own += keeps_ours;
+    /* A directory that the target fills is no change. */
+    update->own += keeps_ours && (ours == NULL || msy_wc_has_bytes(ours) ||
+                                  !msy_wc_listing_has_below(&update->target, plan->join.path));
     const meshsync_status status =
         result != NULL ? msy_wc_listing_add(update->call, &plan->result, result) : MESHSYNC_OK;
     return status == MESHSYNC_OK

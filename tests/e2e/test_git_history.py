@@ -1,0 +1,255 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""In a Git work tree, Git owns the history of a pushed path. The oracle is a twin of the path,
+which Git tracks itself. Arguments select cases."""
+
+import sys
+
+from support import Place, main
+from working_copies import EMPTY, User, noise, read_tree, remove
+
+ONE = {"a": noise(1), "sub/b": b"1", "sub/c": b"1"}
+D = "p/d"
+
+
+def edit(ada, tree):
+    """None deletes a file."""
+    for path in (D, "p/twin"):
+        ada.add({name: data for name, data in tree.items() if data is not None}, path)
+        for name in (name for name, data in tree.items() if data is None):
+            remove(ada.home / path / name)
+
+
+def push(ada, *words):
+    return ada.must("push", D, "--json", *words).one()
+
+
+def commit(ada, tree, *words):
+    edit(ada, tree)
+    version = push(ada, *words)["version"]
+    ada.commit()
+    return version
+
+
+def git(ada, *words):
+    """Runs Git, after which a pull must give the twin."""
+    ada.git("-c", "core.editor=true", *words, check=False)
+    return ada.pulls(read_tree(ada.home / "p/twin"), path=D)
+
+
+def resolve(ada, *words):
+    git(ada, *words)
+    push(ada)
+    ada.commit()
+    ada.pulls(read_tree(ada.home / "p/twin"), "--force", path=D)
+
+
+def refused(ada, says, *words, path=D, code=1):
+    before = read_tree(ada.home / f"{path}.mesh")
+    answer = ada.run("push", path, *words)
+    ada.checks.that(answer.code == code and says in answer.err
+                    and read_tree(ada.home / f"{path}.mesh") == before, f"refused: {says}", answer)
+
+
+def latest(ada):
+    return ada.must("status", D, "--json").one()["latest"]
+
+
+def branches(ada):
+    equal = ada.checks.equal
+    first = commit(ada, ONE)
+    git(ada, "checkout", "-b", "side")
+    side = commit(ada, {"s": b"s"})
+    equal(latest(ada), first, "a branch leaves main alone")
+    git(ada, "checkout", "main")
+    git(ada, "merge", "side")
+    pushed = push(ada)
+    equal((pushed["created"], pushed["latest"], ada.git("status", "-s")), (False, side, ""),
+          "a push without changes moves main, and keeps the pin")
+    ada.git("revert", "--no-edit", "HEAD")
+    ada.add({"new": b"n"}, D)
+    for words in ((), ("--detach",)):
+        refused(ada, "did not come from it", *words)
+    ada.add({"new": b"n"}, "p/twin")
+    git(ada, "status")
+    pushed = push(ada)
+    equal((pushed["versions"][0]["parents"], pushed["latest"]), ([first], pushed["version"]),
+          "the parent is the pin")
+    ada.commit()
+    commit(ada, {"x": b"1"}, "--detach")
+    git(ada, "checkout", "--detach")
+    commit(ada, {"x": b"2"})
+    equal(latest(ada), pushed["version"], "--detach and a detached HEAD leave main alone")
+    git(ada, "checkout", "main")
+    ada.git("branch", "-m", "trunk")
+    trunk = commit(ada, {"x": b"3"})
+    equal(latest(ada), trunk, "the default branch may be renamed")
+
+    for name, words in (("full", ()), ("single", ("--single-branch",))):
+        ada.git("clone", *words, "-b", "side", "p", name, cwd=".")
+        ada.must("pull", cwd=name)
+        ada.add({name: b"1"}, f"{name}/d")
+        ada.must("push", f"{name}/d")
+        equal(latest(ada), trunk, f"a {name} clone knows the default branch")
+    ada.git("remote", "set-head", "origin", "side", cwd="full")
+    version = ada.must("push", "full/d", "--json").one()["version"]
+    equal(latest(ada), version, "origin/HEAD overrides the recorded branch")
+
+
+def edits(ada):
+    first = commit(ada, ONE)
+    commit(ada, {"a": noise(2), "gone": b"1", "sub/c": b"2"})
+    edit(ada, {"sub/b": None, "mine": b"m", "sub/c": None})
+    ada.checks.that("kept 2 local changes" in git(ada, "checkout", "HEAD~"), "the edits stay")
+    git(ada, "checkout", "-b", "other")
+    edit(ada, {"a": b"mine"})
+    ada.git("checkout", "main", "d.mesh")
+    ada.refuses("both sides changed ('a')", path=D)
+    ada.git("checkout", "-f", "main")
+    remove(ada.home / "p/twin/mine")
+    ada.pulls(read_tree(ada.home / "p/twin"), "--force", path=D)
+
+    # Files that equal a version are no edits, even without a record.
+    for tree in (ONE, {**ONE, "a": b"mine"}):
+        remove(ada.home / "p/.meshwork")
+        ada.make(tree, D)
+        refused(ada, "did not come from it")
+        if tree == ONE:
+            git(ada, "status")
+    ada.refuses("not pushed ('a')", path=D)
+    ada.git("checkout", "other")
+    ada.make(ONE, D)
+    pushed = push(ada)
+    ada.checks.equal((pushed["created"], pushed["version"]), (False, first), "equal files")
+
+
+def replayed(ada):
+    commit(ada, ONE)
+    ada.git("branch", "side")
+    for name in ("m1", "m2"):
+        commit(ada, {name: noise(name)})
+    git(ada, "checkout", "side")
+    for name in ("s1", "s2"):
+        commit(ada, {name: noise(name)})
+    ada.git("checkout", "-b", "rebased")
+    resolve(ada, "rebase", "main")
+    resolve(ada, "rebase", "--continue")
+    git(ada, "rebase", "--continue")
+    ada.git("checkout", "main")
+    resolve(ada, "revert", "main~1")
+    resolve(ada, "cherry-pick", "-n", "side")
+    edit(ada, {"stashed": noise(3)})
+    push(ada)
+    git(ada, "stash", "-u")
+    commit(ada, {"a": None})
+    resolve(ada, "stash", "pop")
+    resolve(ada, "merge", "side")
+
+
+def criss_cross(ada):
+    commit(ada, ONE)
+    ada.git("branch", "side")
+    commit(ada, {"a": b"main"})
+    git(ada, "checkout", "side")
+    commit(ada, {"sub/b": b"side"})
+    resolve(ada, "merge", "main")
+    commit(ada, {"a": ONE["a"]})
+    git(ada, "checkout", "main")
+    resolve(ada, "merge", "side~2")
+    commit(ada, {"sub/b": b"main"})
+    ada.checks.equal(len(ada.git("merge-base", "--all", "main", "side").split()), 2, "two bases")
+    resolve(ada, "merge", "side")
+
+
+def conflicts(ada):
+    commit(ada, ONE)
+    git(ada, "checkout", "-b", "side")
+    side = commit(ada, {"a": b"side", "s": noise(2), "sub/c": None})
+    git(ada, "checkout", "main")
+    ours = commit(ada, {"a": b"main", "m": noise(3)})
+    before = read_tree(ada.home / D) | {"mine": b"1"}
+    merged = {"a": b"side", "m": noise(3), "s": noise(2), "sub/b": b"1", "mine": b"1"}
+    ada.add({"mine": b"1"}, D)
+    for aborts in (True, False):
+        ada.git("merge", "side", check=False)
+        refused(ada, "pull to merge")
+        ada.refuses("both sides changed ('a')", path=D)
+        ada.pulls(merged, "--merge", "--force", path=D)
+        ada.checks.that("<<<<<<<" in ada.text("p/d.mesh"), "the pin is not resolved yet")
+        if aborts:
+            ada.git("merge", "--abort")
+            refused(ada, "did not come from it")
+            ada.pulls(before, path=D)
+    ada.add({"a": b"both"}, D)
+    ada.pulls(merged | {"a": b"both"}, path=D)
+    ada.git("add", "-A")
+    ada.refuses("checkout --merge", path=D)
+    ada.checks.equal(push(ada)["versions"][0]["parents"], [ours, side], "both sides are parents")
+    ada.pulls(merged | {"a": b"both"}, "--force", path=D)
+
+
+def partial_merge(ada):
+    commit(ada, ONE)
+    ada.git("branch", "side")
+    ada.add({"e": EMPTY}, D)  # The other side fills it.
+    commit(ada, {"m": noise(3)})
+    git(ada, "checkout", "side")
+    commit(ada, {"e/f": noise(4), "a": noise(2), "sub/c": b"2"})
+    ada.must("pull", D, "--only", "sub/**")
+    ada.git("merge", "main", check=False)
+    ada.pulls({"sub/b": b"1", "sub/c": b"2"}, path=D)
+    push(ada)
+    ada.pulls(read_tree(ada.home / "p/twin"), "--only", "**", "--force", path=D)
+
+
+def exclusions(ada):
+    commit(ada, ONE)
+    ada.git("rm", ".gitignore")
+    ada.checks.equal(ada.git("status", "-s", "d"), "", "an earlier commit does not see the files")
+    ada.git("checkout", "-b", "tracked")
+    ada.git("add", "-f", "d")
+    ada.git("commit", "-m", "Track the files")
+    ada.git("checkout", "main")
+    git(ada, "status")
+    ada.checks.equal(ada.git("status", "-s"), "", "the .gitignore hides the files")
+    ada.git("checkout", "tracked")
+    ada.add({"new": b"1"}, D)
+    ada.checks.equal(ada.git("status", "-s"), "?? d/new\n", "a branch that tracks them sees them")
+
+
+def nested(ada):
+    ada.push(ONE, path="p/sets/deep/d")
+    ada.commit()
+    refused(ada, "deep/d.mesh", path="p/sets", code=2)
+    ada.checks.equal(ada.git("status", "-s"), "", "the refusal leaves nothing")
+
+
+def environment(ada):
+    commit(ada, ONE)
+    second = commit(ada, {"a": b"2"})
+    env = ada.env
+    ada.git("checkout", "-b", "side", "main~")
+    ada.git("config", "core.fsmonitor", f"touch {ada.home}/ran")
+    ada.env = {**env, "PATH": "/nonexistent"}
+    ada.pulls(ONE, path=D)
+    answer = ada.run("push", D)
+    ada.checks.that(answer.code > 0 and "needs the program git" in answer.err, "no Git", answer)
+    push(ada, "--detach")
+    ada.env = {**env, "GIT_DIR": "elsewhere", "GIT_INDEX_FILE": "none", "GIT_WORK_TREE": "/"}
+    ada.add({"new": b"1"}, D)
+    ada.checks.equal(push(ada)["latest"], second, "the variables of a hook do not mislead")
+    ada.checks.that(not (ada.home / "ran").exists(), "no program of the repository has run")
+
+
+def test(checks):
+    for case in (branches, edits, replayed, criss_cross, conflicts, partial_merge, exclusions,
+                 nested, environment):
+        if case.__name__ in sys.argv or len(sys.argv) == 1:
+            with Place("history") as place:
+                ada = User(checks, place, case.__name__)
+                ada.git("init", "-b", "main", "p", cwd=".")
+                case(ada)
+
+
+if __name__ == "__main__":
+    main(test)
