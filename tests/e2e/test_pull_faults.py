@@ -96,6 +96,22 @@ def merge(ada):
         ada.checks.equal(len(pushed["parents"]), 2, what)
 
 
+def git_conflict(ada):
+    ada.git("init", "-b", "main", "p", cwd=".")
+    for words, tree in (((), OLD), (("-b", "side"), NEW), (("main",), OLD | {"same": b"ours"})):
+        ada.git("checkout", *words, check=False)
+        ada.push(tree, "--force", path="p/d")
+        ada.commit()
+    ada.git("merge", "side", check=False)
+    ada.write("p/d/own", "own")
+    merged = NEW | {"same": b"ours", "own": b"own"}
+    for words in (("pull", "p/d"), ("push", "p/d")):
+        for what, _ in faults(ada, *words):
+            repeats(ada, what, *words)
+            ada.has(merged, what, "p/d")
+    ada.pulls(merged, "--force", path="p/d")
+
+
 def push(ada):
     for count, tree in enumerate((OLD, NEW), 1):
         ada.make(tree)
@@ -188,7 +204,7 @@ def without_modes(ada):
 
 
 def test(checks):
-    for case in (pull, merge, push, undelivered, lost_backlog, clone, edited_meanwhile,
+    for case in (pull, merge, git_conflict, push, undelivered, lost_backlog, clone, edited_meanwhile,
                  without_modes):
         if case.__name__ in sys.argv or not {*sys.argv[1:]} - {"--all"}:
             with Place("pull") as place:

@@ -74,12 +74,14 @@ static void compare_advise(const struct comparison *comparison, bool is_detached
         msy_wc_note(call, "%s", call->pin_error.message);
     } else if (call->pin_error.status != MESHSYNC_OK) {
         msy_wc_note(call, "the pin is missing; a push writes it again");
-    } else if (strcmp(call->pin.version.name, state->base.name) != 0) {
+    } else if (strcmp(call->pin.version.name, state->base.name) != 0 ||
+               memcmp(call->pin.version.hash, state->base.hash, sizeof state->base.hash) != 0) {
         msy_wc_note(call, "the pin names %s, which is not pulled; pull to get it",
                     call->pin.version.name);
     } else if (latest[0] != '\0' && call->report->versions_count == 0) {
         msy_wc_note(call, "the node lacks this version, as after a restore; a pull looks for it");
-    } else if (latest[0] != '\0' && strcmp(latest, state->base.name) != 0 && !is_detached) {
+    } else if (latest[0] != '\0' && strcmp(latest, state->base.name) != 0 && !is_detached &&
+               !call->place.is_in_git) {
         msy_wc_note(call, "a newer version exists, %s; pull with --at main to get it", latest);
     }
     if (call->space != NULL && msy_wc_has_backlog(call) && !msy_wc_is_keeper(call)) {
