@@ -934,7 +934,8 @@ def beyond_check(make):
             *(job for job in python_tests("more", MESHSYNC_KEY_SEEDS="2:60",
                                           MESHSYNC_VERSION_SEEDS="1:16")
               if job.name.endswith(("test_key_histories", "test_versions_model"))),
-            *scripts("e2e", ["test_pull_faults"], label="more", arguments=["--all"]),
+            *scripts("e2e", ["test_pull_faults"], label="more", arguments=["--all"],
+                     timeout_s=900),
             *scripts("e2e", ["test_storage_races"], label="more", timeout_s=1800,
                      arguments=["--all", "--seeds", str(seed()), str(seed() + 40)]),
             *scripts("e2e", ["test_pull"], label="more", arguments=["model"], PULL_ROUNDS=300,
