@@ -204,8 +204,8 @@ def without_modes(ada):
 
 
 def test(checks):
-    for case in (pull, merge, git_conflict, push, undelivered, lost_backlog, clone, edited_meanwhile,
-                 without_modes):
+    for case in (pull, merge, git_conflict, push, undelivered, lost_backlog, clone,
+                 edited_meanwhile, without_modes):
         if case.__name__ in sys.argv or not {*sys.argv[1:]} - {"--all"}:
             with Place("pull") as place:
                 case(User(checks, place, case.__name__))
