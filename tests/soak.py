@@ -75,6 +75,7 @@ def round_stages(share):
              *plan.s3("SeaweedFS", "seaweedfs"), plan.cold_hub("SeaweedFS"),
              *plan.python_tests(MESHSYNC_RANDOM=1, MESHSYNC_EXAMPLES=100, MESHSYNC_WRITERS=1000),
              *plan.scripts("e2e", ["test_sql_random", "test_sql_readers"], MESHSYNC_RANDOM=1),
+             *plan.scripts("e2e", ["test_git_twin"], timeout_s=3600, MESHSYNC_GIT_STEPS=300),
              *plan.e2e_encrypted(plan.E2E_ENCRYPTED),
              *plan.python_tests("encrypted", MESHSYNC_RANDOM=1, MESHSYNC_ENCRYPTED=1)],
             plan.fuzz(more("fuzz_seconds")) if shutil.which("clang") else []]

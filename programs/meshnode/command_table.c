@@ -168,7 +168,8 @@ static const char diff_details[] =
     "second version defaults to the current one. Exits with 0 if the versions are\n"
     "equal, 1 if they differ, and 2 or more if they could not be compared.\n"
     "'diff PATH [VERSION [VERSION]]' compares the files of a pushed path, by default\n"
-    "its base with the working copy. It takes --only PATTERN and the options of 'log'.\n";
+    "its base with the working copy. A Git revision names the version that it pins.\n"
+    "It takes --only PATTERN, --lines for text files, and the options of 'log'.\n";
 
 static const char tag_details[] =
     "Reads with --at NAME return the same data on every node, regardless of later or\n"
@@ -274,10 +275,18 @@ static const struct cli_command commands[] = {
     {"log", "PATH", "List the versions of a pushed path, newest first", NULL,
      CLI_OPTIONS(VERSIONS_NETWORK_OPTIONS), CLI_LOCAL | CLI_PRINTS, 1, 1, cmd_log},
     {"prune", "PATH", "Delete the old versions of a pushed path, for everybody",
-     "Their pins stop working. Tagged and detached versions stay, as does 'main'.\n",
+     "Their pins stop working. Tagged and detached versions stay, as do 'main' and the\n"
+     "versions that a Git branch, tag, stash or worktree pins, also on a remote.\n",
      CLI_OPTIONS(CLI_OPT_KEEP_COUNT, CLI_OPT_GRACE, CLI_OPT_YES, CLI_OPT_DRY_RUN,
                  VERSIONS_NETWORK_OPTIONS),
      CLI_LOCAL | CLI_WRITES, 1, 1, cmd_prune},
+    {"git install", "", "Make the data follow Git in this repository",
+     "Adds hooks that pull when Git changes a pin, and that stop a 'git push' of pins\n"
+     "that nobody else could pull. Git then also merges and compares pins by file.\n",
+     0, CLI_LOCAL, 0, 0, cmd_git_install},
+    {"git uninstall", "", "Undo 'git install'", NULL, 0, CLI_LOCAL, 0, 0, cmd_git_uninstall},
+    {"git hook", "NAME [ARGUMENT...]", "Do the work of a hook or driver; only Git runs this", NULL,
+     0, CLI_LOCAL | CLI_ANY_ARGS, 1, 1, cmd_git_hook},
     {"config check", "[FILE]", "Check a configuration file for 'run --config'",
      "The default FILE is /etc/meshnode/meshnode.conf. Each problem is reported with\n"
      "its line. See docs/reference/configuration.md.\n",

@@ -379,6 +379,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                            0},
     [CLI_OPT_PREFER_FILE] = {"prefer", "SIDE",
                              "settle conflicts of a table's cells in favor of the 'file'", 0},
+    [CLI_OPT_LINES] = {"lines", NULL, "also show the changed lines of text files", 0},
     [CLI_OPT_TAG] = {"tag", "TAG", "give the version a permanent name, which 'prune' spares", 0},
     [CLI_OPT_MESSAGE] = {"message", "TEXT", "describe the version", 'm'},
     [CLI_OPT_ONLY] = {"only", "PATTERN",

@@ -8,6 +8,7 @@
 
 #include "commands.h"
 #include "secret/unlock.h"
+#include "versions/versions.h"
 
 /* getopt_long() code of the first long option. It exceeds the code of every short option. */
 enum { PARSE_CODE_FIRST = 256 };
@@ -159,7 +160,8 @@ bool cli_accepts(const struct cli_command *command, enum cli_option option)
     const cli_handler handler = command->handler;
     if (unlock_is_source(option) && !cli_options_have(command->options, option)) {
         return handler != cmd_demo && handler != cmd_version && handler != cmd_completion &&
-               handler != cmd_config_check && handler != cmd_audit_verify;
+               handler != cmd_config_check && handler != cmd_audit_verify &&
+               handler != cmd_git_install && handler != cmd_git_uninstall;
     }
     return option == CLI_OPT_DIR || option == CLI_OPT_JSON || option == CLI_OPT_HELP ||
            cli_options_have(command->options, option);

@@ -574,6 +574,9 @@ COMMANDS["log"] = Command("log absent", REMOTE)
 COMMANDS["prune"] = Command("prune absent --keep 1", {
     **REMOTE, "keep": Option("1", "2", "all", base="prune absent", shown_by=PUSHED),
     "grace": replace(SECONDS, shown_by=STORED), "yes": PUSHED_FLAG, "dry-run": PUSHED_FLAG})
+COMMANDS["git install"] = Command("git install")
+COMMANDS["git uninstall"] = Command("git uninstall")
+COMMANDS["git hook"] = Command("git hook absent")
 EDITS = "tests/e2e/test_share_edits.py"
 SENDING_EDITS = {"prefer": Option("file", "table", "table", shown_by=EDITS),
                  "mass": Option(shown_by=EDITS)}

@@ -24,7 +24,8 @@ from support import VERSION_1, ROOT, Answer, Place, command, main, until
 VOLATILE = {"version", "hlc", "id", "ticket", "recovery_key", "actor", "context", "digest",
             "made_ms", "due_ms", "held_ms", "readable_ms", "file", "path", "bytes", "cursor",
             "load", "meshsync.load", "outlook"}
-WITHOUT_NODE = ("demo", "version", "config check", "completion")
+WITHOUT_NODE = ("demo", "version", "config check", "completion", "git install", "git uninstall",
+                "git hook")
 START = time.time()
 
 

@@ -58,6 +58,9 @@ def cases(world):
         "pull": [Case(EVIL + "?")],
         "log": [Case(EVIL + "?")],
         "prune": [Case(EVIL + "?", "--keep", "1")],
+        "git install": [Case(EVIL, shows=False)],  # The test may run inside a repository.
+        "git uninstall": [Case(EVIL, shows=False)],
+        "git hook": [Case(EVIL), Case("diff", EVIL)],
         "reload": [quiet()],
         "completion": [Case(EVIL), quiet("bash")],
         "status": [Case()],

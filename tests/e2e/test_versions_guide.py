@@ -194,8 +194,11 @@ class Month:
             self.values["KEY"] = answer.out.removesuffix("\n")
         elif words[1] == "prune":
             self.checks.that(re.search(r"freed \S+ [kM]B", answer.out), "prune frees", answer.out)
+            # The last revision is where that branch has forked.
+            pinned = ids(self.must(self.people["ada"], "git grep version: "
+                                   "$(git rev-parse --all) origin/cleanup~ -- images.mesh"))
             self.pruned = (set(list(self.trees)[:-int(value(words, "--keep"))]) - self.detached
-                           - set(self.names.values()))
+                           - set(self.names.values()) - set(pinned))
 
     def days(self, count):
         for day in range(count):
@@ -245,7 +248,7 @@ class Month:
                 self.step("job", "MESHNODE_KEY=KEY meshnode pull")
         ada = self.people["ada"]
         kept = [version for version in reversed(self.trees) if version not in self.pruned]
-        self.checks.that(len(self.trees) >= 30 and len(kept) == 6, "a month of versions", kept)
+        self.checks.that(len(self.trees) >= 30 and len(kept) == 7, "a month of versions", kept)
         self.checks.equal([line["id"] for line in ada.must("log", "repo/images", "--json").lines()],
                           kept, "the log")
         for version in kept:

@@ -26,6 +26,8 @@ MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_form
                       "workcopy/erased_tag.h", "workcopy/new_space.h", "folder/secrets.h",
                       "workcopy/revision.h", "files/api_read.h", "files/backup_record.h",
                       "workcopy/recovery_file.h", "workcopy/report.h",
+                      "workcopy/git_hooks.h", "workcopy/pin.h", "workcopy/pin_merge.h",
+                      "workcopy/record.h",
                       "bucket/bucket.h", "bucket/program.h", "bucket/worker.h",
                       "system/pulse.h", "system/thread.h", "table/erased_letter.h",
                       "files/shared_file.h", "folder/names.h", "system/file_writers.h",
@@ -274,6 +276,7 @@ FILE_CALL_EXCEPTIONS = {
         (("renameat",), "writes shared files, with the mode of the root"),
     "lib/directories/workcopy/project.c":
         (("renameat",), "a record follows its path, again after a crash"),
+    "lib/directories/workcopy/differences.c": (("renameat",), "arranges temporary copies"),
     "lib/directories/workcopy/confined.c":
         (("renameat", "renameat2", "syncfs"),
          "the path-safe operations of a pull"),

@@ -250,7 +250,8 @@ def prune(path: LocalPath, *, keep: int, dry_run: bool = False, grace: float | N
           storage: LocalPath | None = None) -> PathReport:
     """Delete old versions for all members, and list them in `versions`. Their pins stop working.
 
-    The newest `keep` versions stay, as do tagged and detached ones, the heads, and the path's own.
+    The newest `keep` versions stay, as do tagged and detached ones, the heads, the path's own, and
+    those that Git's branches and tags pin.
     With `dry_run`, nothing is deleted. A storage keeps the uploads of the last `grace` seconds, by
     default a week, until a later prune.
     """

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Compares versions with each other and with the working copy: status and diff. */
+#include "workcopy/differences.h"
 #include "workcopy/edits.h"
+#include "workcopy/git_name.h"
 #include "workcopy/remote.h"
 #include "workcopy/report.h"
 #include "workcopy/session.h"
@@ -45,7 +47,7 @@ static meshsync_status compare_read(struct comparison *comparison, const char *n
     struct msy_wc_call *call = comparison->call;
     struct msy_wc_version *version = &comparison->version;
     bool is_exact = false;
-    meshsync_status status = msy_wc_version_resolve(call, name, version);
+    meshsync_status status = msy_wc_name_resolve(call, name, version);
     if (status == MESHSYNC_OK) {
         (void)msy_wc_report_version(call, version, &comparison->heads);
         status = msy_wc_version_files(call, version, listing, &is_exact);
@@ -55,6 +57,21 @@ static meshsync_status compare_read(struct comparison *comparison, const char *n
                     version->ref.name);
     }
     return status;
+}
+
+/* The saved listing is not enough to fetch a file. */
+static meshsync_status compare_read_base(struct comparison *comparison, bool fetches)
+{
+    struct msy_wc_call *call = comparison->call;
+    const struct msy_wc_ref *base = &call->record.state.base;
+    bool is_exact = false;
+    if (!fetches || base->name[0] == '\0') {
+        return msy_wc_listing_load(call, base, &comparison->edits.base);
+    }
+    const meshsync_status status = msy_wc_version_resolve(call, base->name, &comparison->version);
+    return status == MESHSYNC_OK ? msy_wc_version_files(call, &comparison->version,
+                                                        &comparison->edits.base, &is_exact)
+                                 : status;
 }
 
 /* Says what stands between the working copy, its pin and the latest version. */
@@ -101,8 +118,9 @@ static meshsync_status compare_steps(struct comparison *comparison,
     const char *const *names = request->names;
     const struct msy_wc_ref *base = &call->record.state.base;
     const struct msy_wc_listing *sides[] = {&comparison->edits.base, &comparison->edits.files};
+    const bool has_lines = msy_wc_has_flag(call, MESHSYNC_WORKCOPY_LINES);
     meshsync_status status = msy_wc_only_format(call, comparison->only);
-    if (status == MESHSYNC_OK && names[0] == NULL && names[1] == NULL) {
+    if (status == MESHSYNC_OK && names[0] == NULL && names[1] == NULL && !has_lines) {
         status = compare_open_locally(call, request->subject.path);
     } else if (status == MESHSYNC_OK) {
         status = msy_wc_open_subject(call, &request->subject, MSY_WC_BROWSES);
@@ -122,7 +140,7 @@ static meshsync_status compare_steps(struct comparison *comparison,
         }
     }
     if (status == MESHSYNC_OK && (names[0] == NULL || names[1] == NULL)) {
-        status = msy_wc_listing_load(call, base, &comparison->edits.base);
+        status = compare_read_base(comparison, has_lines);
     }
     if (status == MESHSYNC_OK && names[1] == NULL) {
         status = msy_wc_edits_find(call, &comparison->edits);
@@ -130,6 +148,9 @@ static meshsync_status compare_steps(struct comparison *comparison,
     if (status == MESHSYNC_OK) {
         msy_wc_report_changes(call, sides[0], sides[1], comparison->only, true);
     }
+    status =
+        status == MESHSYNC_OK && !request->is_status ? msy_wc_report_renames(call, sides) : status;
+    status = status == MESHSYNC_OK && has_lines ? msy_wc_report_patch(call, sides) : status;
     if (status == MESHSYNC_OK && request->is_status) {
         compare_advise(comparison, comparison->version.is_detached);
     }
@@ -163,7 +184,8 @@ meshsync_status meshsync_workcopy_status(const char *path, const meshsync_workco
     return msy_wc_run(&command, &request, options, report, error);
 }
 
-static const struct msy_wc_command compare_diff = {"diff", MSY_WC_TAKES_ONLY, compare_run};
+static const struct msy_wc_command compare_diff = {
+    "diff", MSY_WC_TAKES_ONLY | MESHSYNC_WORKCOPY_LINES, compare_run};
 
 meshsync_status meshsync_workcopy_diff(const char *path, const char *before, const char *after,
                                        const meshsync_workcopy_options *options,

@@ -5,6 +5,7 @@
 #include "api/check_arguments.h"
 #include "api/tag_publish.h"
 #include "base/dynamic_array.h"
+#include "workcopy/git_pins.h"
 #include "workcopy/remote.h"
 #include "workcopy/report.h"
 #include "workcopy/revive.h"
@@ -101,7 +102,9 @@ static meshsync_status history_add(struct history *history, const struct msy_wc_
     row.hlc = version->hlc;
     row.depth = version->depth;
     row.is_detached = version->is_detached;
-    row.is_spared = version->is_detached || version->tag[0] != '\0';
+    /* Only Git can tell whether the branch of a version still exists. */
+    const bool follows_git = version->is_on_branch && call->place.is_in_git;
+    row.is_spared = (version->is_detached && !follows_git) || version->tag[0] != '\0';
     rows->at[rows->count++] = row;
     return msy_wc_tick(call);
 }
@@ -180,6 +183,27 @@ static void history_spare(struct history *history, const char *id)
     }
 }
 
+static void history_spare_pinned(void *user, meshsync_bytes id)
+{
+    const struct history_rows *versions = user;
+    for (uint32_t i = 0; i < versions->count; i++) {
+        versions->at[i].is_spared |= memcmp(versions->at[i].tag.name, id.data, id.len) == 0;
+    }
+}
+
+static meshsync_status history_spare_git(struct history *history)
+{
+    struct msy_wc_call *call = history->call;
+    const meshsync_status status =
+        call->place.is_in_git
+            ? msy_wc_git_each_pinned(call, history_spare_pinned, &history->versions)
+            : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        msy_wc_note(call, "nothing was pruned, because it is unknown which versions Git pins");
+    }
+    return status;
+}
+
 /* A merge needs the files of the common ancestor. */
 static meshsync_status history_spare_ancestors(struct history *history, const char *id)
 {
@@ -204,6 +228,7 @@ static meshsync_status history_select(struct history *history, uint64_t keep)
     for (uint32_t i = 0; status == MESHSYNC_OK && i < history->heads.count; i++) {
         status = history_spare_ancestors(history, history->heads.ids[i]);
     }
+    status = status == MESHSYNC_OK ? history_spare_git(history) : status;
     for (uint32_t i = 0, at = 0; i < versions->count; i++) {
         const struct history_row row = versions->at[i];
         if (i >= keep && !row.is_spared && !history_find_names(history, &row, &at)) {

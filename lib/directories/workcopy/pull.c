@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "system/clock.h"
+#include "workcopy/git_name.h"
 #include "workcopy/project.h"
 #include "workcopy/remote.h"
 #include "workcopy/session.h"
@@ -262,6 +263,9 @@ static meshsync_status pull_run(struct msy_wc_call *call, const struct msy_wc_ma
     } else if (status == MESHSYNC_OK && strcmp(manifest->format, MSY_WC_FORMAT) == 0) {
         status = msy_wc_heads_get(call, &pull->heads);
     }
+    if (status == MESHSYNC_OK && call->options.at != NULL && summarized == NULL) {
+        status = msy_wc_name_translate(call, &at);
+    }
     status = status == MESHSYNC_OK ? pull_choose(pull, at) : status;
     if (status == MESHSYNC_OK && !call->place.is_in_git) {
         pull_mention_others(pull, at);
@@ -286,7 +290,8 @@ static bool pull_is_plain(const struct msy_wc_call *call, const char *at)
                              msy_wc_is_id(msy_key_name(call->pin.version.name))) &&
            !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE) && state->pushing.name[0] == '\0' &&
            (state->base.name[0] == '\0' ||
-            memcmp(state->space, call->pin.space, sizeof state->space) == 0);
+            memcmp(state->space, call->pin.space, sizeof state->space) == 0) &&
+           (call->options.at == NULL || !msy_wc_name_is_git(call, at));
 }
 
 meshsync_status msy_wc_pull_summarized(struct msy_wc_call *call, struct msy_wc_summarized *found,

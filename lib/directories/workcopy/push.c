@@ -29,9 +29,6 @@
 #include "workcopy/session.h"
 #include "workcopy/storage.h"
 
-/* A version's depth exceeds that of its parents. Only a forged version reaches this limit, and a
- * push does not take it as a parent, so that no depth overflows. */
-#define PUSH_DEPTH_MAX (UINT64_C(1) << 62)
 enum { PUSH_RIGHTS = MESHSYNC_ACTION_WRITE | MESHSYNC_ACTION_DELETE | MESHSYNC_ACTION_TAG };
 
 static meshsync_status push_check_options(struct msy_wc_push *push)
@@ -550,7 +547,7 @@ static meshsync_status push_add_earlier(struct msy_wc_push *push, const char *id
         }
     }
     const meshsync_status status = msy_wc_version_get(push->call, id, &push->parent);
-    if (status == MESHSYNC_OK && push->parent.depth < PUSH_DEPTH_MAX) {
+    if (status == MESHSYNC_OK && push->parent.depth < MSY_WC_DEPTH_MAX) {
         if (is_parent) {
             memcpy(version->parents[version->parents_count++], id, MSY_WC_ID_BYTES);
         }

@@ -15,6 +15,10 @@ struct msy_wc_branches {
     char recorded[MSY_WC_BRANCH_BYTES]; /* The default branch of the last such push. */
 };
 
+/* A version's depth exceeds that of its parents. Only a forged version reaches this limit, and a
+ * push does not take it as a parent, so that no depth overflows. */
+#define MSY_WC_DEPTH_MAX (UINT64_C(1) << 62)
+
 struct msy_wc_push {
     struct msy_wc_call *call;
     struct msy_wc_heads heads;

@@ -58,7 +58,7 @@ meshsync_status msy_wc_report_status(const meshsync_workcopy_report *report)
     return ((const struct report *)report)->has_failed ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
 }
 
-static void *report_take(struct msy_wc_call *call, size_t size)
+void *msy_wc_report_take(struct msy_wc_call *call, size_t size)
 {
     struct report *own = (struct report *)call->report;
     void *taken = msy_arena_take(&own->arena, size);
@@ -76,7 +76,7 @@ static bool report_grow(struct report *own, void *array, uint32_t *cap, size_t c
 const char *msy_wc_report_text(struct msy_wc_call *call, const char *text)
 {
     const size_t size = strlen(text) + 1;
-    char *copy = report_take(call, size);
+    char *copy = msy_wc_report_take(call, size);
     return copy != NULL ? memcpy(copy, text, size) : "";
 }
 
@@ -174,7 +174,7 @@ void msy_wc_report_tag(struct msy_wc_call *call, meshsync_workcopy_version *vers
                        const char *tag)
 {
     const char **tags = version != NULL && version->tags_count < REPORT_TAGS_MAX
-                            ? report_take(call, (version->tags_count + 1) * sizeof *tags)
+                            ? msy_wc_report_take(call, (version->tags_count + 1) * sizeof *tags)
                             : NULL;
     if (tags == NULL) {
         return;
@@ -195,8 +195,8 @@ meshsync_workcopy_version *msy_wc_report_version(struct msy_wc_call *call,
 {
     struct report *own = (struct report *)call->report;
     const char *id = version->ref.name;
-    meshsync_workcopy_version *shown = report_take(call, sizeof *shown);
-    const char **parents = report_take(call, (version->parents_count + 1) * sizeof *parents);
+    meshsync_workcopy_version *shown = msy_wc_report_take(call, sizeof *shown);
+    const char **parents = msy_wc_report_take(call, (version->parents_count + 1) * sizeof *parents);
     if (shown == NULL || parents == NULL ||
         !report_grow(own, &own->versions, &own->versions_cap, own->shown.versions_count,
                      sizeof(void *))) {

@@ -8,6 +8,8 @@
 
 meshsync_workcopy_report *msy_wc_report_new(void);
 meshsync_status msy_wc_report_status(const meshsync_workcopy_report *report);
+/* Returns memory that lives as long as the report, or NULL. */
+void *msy_wc_report_take(struct msy_wc_call *call, size_t size);
 /* Returns a copy that lives as long as the report. */
 const char *msy_wc_report_text(struct msy_wc_call *call, const char *text);
 void msy_wc_note(struct msy_wc_call *call, const char *format, ...)

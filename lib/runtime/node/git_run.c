@@ -32,8 +32,11 @@ static const char *const git_fixed_args[] = {
     "git", "--no-pager", "-c", "core.fsmonitor=", "-c", "core.hooksPath=/dev/null",
     "-c", "log.showSignature=false", NULL};
 static const char *const git_fixed_variables[] = {
-    "GIT_ALLOW_PROTOCOL=", "GIT_NO_LAZY_FETCH=1", "GIT_OPTIONAL_LOCKS=0", "GIT_TERMINAL_PROMPT=0",
-    "GIT_DISCOVERY_ACROSS_FILESYSTEM=1", "LC_ALL=C"};
+    "GIT_OPTIONAL_LOCKS=0", "GIT_TERMINAL_PROMPT=0", "GIT_DISCOVERY_ACROSS_FILESYSTEM=1",
+    "LC_ALL=C", "GIT_ALLOW_PROTOCOL=", "GIT_NO_LAZY_FETCH=1"};
+enum { GIT_OFFLINE_VARIABLES = 2 }; /* The last ones. */
+static const char *const git_remote_prefixes[] = {
+    "GIT_SSH", "GIT_SSL_", "GIT_ASKPASS=", "GIT_HTTP_", "GIT_PROXY_", "GIT_ALLOW_PROTOCOL="};
 /* clang-format on */
 
 struct git_child {
@@ -52,8 +55,13 @@ static bool git_starts_with(const char *text, const char *prefix)
 }
 
 /* In a hook, GIT_DIR and its like describe one repository, relative to one directory. */
-static bool git_inherits(const char *variable)
+static bool git_inherits(const char *variable, bool contacts_remotes)
 {
+    for (size_t i = 0; contacts_remotes && i < sizeof git_remote_prefixes / sizeof(char *); i++) {
+        if (git_starts_with(variable, git_remote_prefixes[i])) {
+            return true;
+        }
+    }
     return git_starts_with(variable, "GIT_") ? git_starts_with(variable, "GIT_CONFIG_") ||
                                                    git_starts_with(variable, "GIT_EXEC_PATH=")
                                              : !git_starts_with(variable, "LC_ALL=");
@@ -105,7 +113,7 @@ static int git_open_streams(struct git_child *child, meshsync_bytes input)
 }
 
 /* Returns an errno value. */
-static int git_spawn(struct git_child *child, struct msy_alloc *alloc)
+static int git_spawn(struct git_child *child, bool contacts_remotes, struct msy_alloc *alloc)
 {
     size_t count = sizeof git_fixed_variables / sizeof *git_fixed_variables, inherited = 0;
     while (environ != NULL && environ[inherited] != NULL) {
@@ -119,11 +127,13 @@ static int git_spawn(struct git_child *child, struct msy_alloc *alloc)
         char *args[GIT_ARGS_MAX]; /* posix_spawn() changes no string, but lacks the const. */
         memcpy(args, child->args, sizeof args);
         memcpy(variables, git_fixed_variables, sizeof git_fixed_variables);
+        count -= contacts_remotes ? GIT_OFFLINE_VARIABLES : 0;
         for (size_t i = 0; i < inherited; i++) {
-            if (git_inherits(environ[i])) {
+            if (git_inherits(environ[i], contacts_remotes)) {
                 variables[count++] = environ[i];
             }
         }
+        variables[count] = NULL;
         for (int i = 0; i < 3 && failure == 0; i++) {
             failure = posix_spawn_file_actions_adddup2(&actions, child->given[i], i);
         }
@@ -241,7 +251,7 @@ meshsync_status msy_git_run(const struct msy_git_command *command, struct msy_bu
     if (msy_program_search("git", child->program)) {
         int failure =
             git_list_args(child, command) ? git_open_streams(child, command->input) : E2BIG;
-        failure = failure == 0 ? git_spawn(child, out->alloc) : failure;
+        failure = failure == 0 ? git_spawn(child, command->contacts_remotes, out->alloc) : failure;
         for (size_t i = 0; i < 3; i++) {
             msy_fs_close(child->given[i]);
         }
@@ -293,6 +303,19 @@ meshsync_status msy_git_read_file(const char *directory, const char *revision, c
         status = msy_git_run(&command, out, error);
     }
     return status;
+}
+
+meshsync_status msy_git_compare(const char *directory, const char *before, const char *after,
+                                struct msy_buf *out, meshsync_error *error)
+{
+    const struct msy_git_command command = {
+        .directory = directory,
+        .args = MSY_GIT_ARGS("--git-dir=/dev/null", "-c", "core.attributesFile=/dev/null", "-c",
+                             "core.autocrlf=false", "-c", "core.quotePath=false", "diff",
+                             "--no-index", "--no-ext-diff", "--no-textconv", "--no-color",
+                             "--no-prefix", "--no-renames", "--", before, after)};
+    const meshsync_status status = msy_git_run(&command, out, error);
+    return status == MESHSYNC_E_NOT_FOUND && out->len > 0 ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_git_tracks(const char *directory, const char *name, bool *tracks,

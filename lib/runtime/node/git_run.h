@@ -21,6 +21,7 @@ struct msy_git_command {
     const char *const *args;
     meshsync_bytes input;
     bool accepts_any_owner; /* Git otherwise refuses the repository of another user. */
+    bool contacts_remotes;  /* Only where the user would otherwise have to run 'git fetch'. */
 };
 
 /* Replaces the content of `out` with the standard output. A zero follows it, outside `len`.
@@ -37,6 +38,10 @@ meshsync_status msy_git_ask(const char *directory, const char *const *args, stru
  * Returns E_NOT_FOUND if there is no such revision, or it lacks the file. */
 meshsync_status msy_git_read_file(const char *directory, const char *revision, const char *name,
                                   struct msy_buf *out, meshsync_error *error);
+/* Writes the unified diff of two files or directories, whose names it shows unchanged. It uses no
+ * repository, and so none of its drivers. */
+meshsync_status msy_git_compare(const char *directory, const char *before, const char *after,
+                                struct msy_buf *out, meshsync_error *error);
 /* Tells whether the index has the file `name` of `directory`, or any file below that name. */
 meshsync_status msy_git_tracks(const char *directory, const char *name, bool *tracks,
                                meshsync_error *error);

@@ -49,6 +49,7 @@ static const struct {
                   {CLI_OPT_DRY_RUN, MESHSYNC_WORKCOPY_DRY_RUN},
                   {CLI_OPT_OFFLINE, MESHSYNC_WORKCOPY_OFFLINE},
                   {CLI_OPT_APPROVE, MESHSYNC_WORKCOPY_APPROVE},
+                  {CLI_OPT_LINES, MESHSYNC_WORKCOPY_LINES},
                   {CLI_OPT_REPLACE_UNPULLED, MESHSYNC_WORKCOPY_REPLACE_UNPULLED}};
 
 static atomic_int path_signal;
@@ -282,7 +283,7 @@ int cmd_path_diff(struct cli_context *ctx, int argc, char **argv)
 {
     struct path_call call;
     if ((argc > 1 && argv[1][0] == '\0') || (argc > 2 && argv[2][0] == '\0')) {
-        return cli_usage(ctx, "a version is empty; give an id, a tag or 'main'");
+        return cli_usage(ctx, "a version is empty; give an id, a tag, a Git revision or 'main'");
     }
     int code = path_begin(&call, ctx, argv[0]);
     if (code != CLI_EXIT_DONE) {

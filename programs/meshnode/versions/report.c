@@ -88,18 +88,28 @@ static json_t *report_versions_json(const meshsync_workcopy_report *report)
     return list;
 }
 
-static json_t *report_file_json(const meshsync_workcopy_file *file)
+static const char *report_other_name(const meshsync_workcopy_report *report, size_t index)
 {
-    return json_pack("{s:o,s:s,s:o,s:o}", "path", report_text(file->path), "change",
+    return report->renames != NULL && report->renames[index][0] != '\0' ? report->renames[index]
+                                                                        : NULL;
+}
+
+static json_t *report_file_json(const meshsync_workcopy_report *report, size_t index)
+{
+    const meshsync_workcopy_file *file = &report->files[index];
+    const char *other = report_other_name(report, index);
+    return json_pack("{s:o,s:s,s:o,s:o,s:o*}", "path", report_text(file->path), "change",
                      report_change(file), "bytes_before", json_of_u64(file->bytes_before), "bytes",
-                     json_of_u64(file->bytes));
+                     json_of_u64(file->bytes),
+                     file->change == MESHSYNC_WORKCOPY_ADDED ? "renamed_from" : "renamed_to",
+                     other != NULL ? report_text(other) : NULL);
 }
 
 /* A status may list millions of files, so no array holds them all. */
 static bool report_files_json(struct cli_context *ctx, const meshsync_workcopy_report *report)
 {
     for (size_t i = 0; i < report->files_count; i++) {
-        json_t *file = report_file_json(&report->files[i]);
+        json_t *file = report_file_json(report, i);
         if (file == NULL) {
             return false;
         }
@@ -152,7 +162,10 @@ static bool report_json(struct cli_context *ctx, enum path_report_kind kind,
         good = json_line(ctx, report_version_json(report->versions[i]));
     }
     for (size_t i = 0; good && kind == PATH_REPORT_DIFF && i < report->files_count; i++) {
-        good = json_line(ctx, report_file_json(&report->files[i]));
+        good = json_line(ctx, report_file_json(report, i));
+    }
+    if (good && report->patch[0] != '\0') {
+        good = json_line(ctx, json_pack("{s:o}", "patch", report_text(report->patch)));
     }
     for (size_t i = 0; i < report->notes_count; i++) {
         cli_warn(ctx, "%s", report_note(ctx, report->notes[i], note));
@@ -215,8 +228,15 @@ void path_report_versions(struct cli_context *ctx, enum io_stream stream,
 static void report_files(struct cli_context *ctx, const meshsync_workcopy_report *report)
 {
     for (size_t i = 0; i < report->files_count; i++) {
-        io_printf(&ctx->io, "%-8s  %s\n", report_change(&report->files[i]), report->files[i].path);
+        const meshsync_workcopy_file *file = &report->files[i];
+        const char *other = report_other_name(report, i);
+        if (other == NULL) {
+            io_printf(&ctx->io, "%-8s  %s\n", report_change(file), file->path);
+        } else if (file->change == MESHSYNC_WORKCOPY_ADDED) {
+            io_printf(&ctx->io, "renamed   %s -> %s\n", other, file->path);
+        }
     }
+    io_out(&ctx->io, report->patch, strlen(report->patch));
 }
 
 static void report_faults(struct cli_context *ctx, const meshsync_workcopy_report *report)
@@ -309,7 +329,7 @@ static bool report_fail_json(struct cli_context *ctx, const meshsync_error *erro
     char *escaped = message != NULL ? escape_line(message) : NULL;
     json_t *files = json_array();
     for (size_t i = 0; i < report->files_count; i++) {
-        files = report_append(files, report_file_json(&report->files[i]));
+        files = report_append(files, report_file_json(report, i));
     }
     json_t *json = json_pack("{s:{s:i,s:s,s:s*,s:s,s:o,s:o,s:o}}", "error", "code", error->status,
                              "name", meshsync_status_name(error->status), "reason",

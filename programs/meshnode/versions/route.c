@@ -24,7 +24,7 @@ static const struct cli_command route_status = {.name = "status",
 static const struct cli_command route_diff = {
     .name = "diff",
     .arguments = "PATH [VERSION [VERSION]]",
-    .options = CLI_OPTIONS(CLI_OPT_ONLY, VERSIONS_NETWORK_OPTIONS),
+    .options = CLI_OPTIONS(CLI_OPT_ONLY, CLI_OPT_LINES, VERSIONS_NETWORK_OPTIONS),
     .flags = CLI_LOCAL | CLI_PRINTS,
     .args_min = 1,
     .args_max = 3,
@@ -55,7 +55,7 @@ static meshsync_status route_default(struct cli_context *ctx, meshsync_error *er
     const char *given = route_given(ctx);
     struct msy_wc_lookup found;
     ctx->dir = given != NULL ? given : "./" SHARING_NODE_NAME;
-    if (given != NULL || handler == cmd_share || handler == cmd_clone ||
+    if (given != NULL || handler == cmd_share || handler == cmd_clone || handler == cmd_git_hook ||
         !cli_accepts(ctx->command, CLI_OPT_SECRET_FILE) || access(ctx->dir, F_OK) == 0) {
         return MESHSYNC_OK;
     }

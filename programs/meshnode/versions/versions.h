@@ -26,6 +26,11 @@ int cmd_path_diff(struct cli_context *ctx, int argc, char **argv);
 /* Does the work of 'clone' for one version. `path` may be NULL. */
 int versions_clone(struct cli_context *ctx, const char *ticket, const char *path);
 
+/* ---- git_install.c and git_hook.c ---- */
+int cmd_git_install(struct cli_context *ctx, int argc, char **argv);
+int cmd_git_uninstall(struct cli_context *ctx, int argc, char **argv);
+int cmd_git_hook(struct cli_context *ctx, int argc, char **argv);
+
 /* ---- route.c ---- */
 /* Like cli_parse() for ctx->command, which it replaces if 'status' or 'diff' names a path. */
 bool versions_parse(struct cli_context *ctx, int argc, char **argv,

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The checks behind the hooks of 'meshnode git install'. */
+#ifndef MSY_WORKCOPY_GIT_HOOKS_H
+#define MSY_WORKCOPY_GIT_HOOKS_H
+
+#include <meshsync/workcopy.h>
+
+enum msy_wc_lag {
+    MSY_WC_FOLLOWS, /* The files came from the pin, or the pin names no single version. */
+    MSY_WC_LAGS,    /* A pull is due. */
+    MSY_WC_UNPULLED /* The path was never pulled here. */
+};
+/* Compares the pin with the record. It reads neither the files nor the node. */
+enum msy_wc_lag msy_wc_lag_get(const char *path);
+
+/* Fails if others could not pull the pin `text` of `path`, because its version is undelivered,
+ * pruned or unknown. It passes another kind of file, and data that this machine has no part in. */
+meshsync_status msy_wc_check_pullable(const char *path, meshsync_bytes text,
+                                      const meshsync_workcopy_options *options,
+                                      meshsync_error *error);
+
+#endif

@@ -1,0 +1,306 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* 'git hook' does the work of the hooks and drivers. Git runs them at the top of the work tree. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "daemon/node_options.h"
+#include "fs/fs.h"
+#include "node/git_run.h"
+#include "secret/unlock.h"
+#include "versions/report.h"
+#include "versions/versions.h"
+#include "workcopy/git_hooks.h"
+#include "workcopy/pin.h"
+#include "workcopy/pin_merge.h"
+
+enum { HOOK_BUFFERS = 4, HOOK_BYTES_MAX = 1 << 30 }; /* The list of ten million files. */
+
+struct hook {
+    struct cli_context *ctx;
+    struct msy_alloc alloc;
+    struct msy_buf buffers[HOOK_BUFFERS];
+    meshsync_workcopy_options options;
+    meshsync_options node_options;
+    meshsync_workcopy_report *report;
+    meshsync_error error;
+};
+
+/* Prepares hook->options, with the secret of the path's node. */
+static int hook_choose_node(struct hook *hook, const char *path)
+{
+    struct cli_context *ctx = hook->ctx;
+    versions_choose_node(ctx, path);
+    cli_node_options(ctx, &hook->node_options);
+    hook->node_options.path = NULL;
+    hook->options = (meshsync_workcopy_options){
+        .size = sizeof hook->options,
+        .node_options = &hook->node_options,
+        .directory = cli_given(&ctx->args, CLI_OPT_DIR) ? ctx->dir : NULL};
+    return node_options_read(ctx, &hook->node_options);
+}
+
+/* A file that is too long to be a pin gives a text that is none. */
+static meshsync_bytes hook_read_pin(const char *file, struct msy_buf *text)
+{
+    text->max = MSY_WC_PIN_BYTES_MAX;
+    return msy_wc_read_file(AT_FDCWD, file, text) == 0 ? msy_buf_bytes(text)
+                                                       : meshsync_bytes_of("?");
+}
+
+/* ---- After Git has changed the work tree ---- */
+
+/* A path that follows its pin is left alone, because a pull would restore deleted files. */
+static bool hook_needs_pull(const char *pin)
+{
+    const enum msy_wc_lag lag = msy_wc_lag_get(pin);
+    /* Not everybody has access to every path of a repository. */
+    return lag == MSY_WC_LAGS ||
+           (lag == MSY_WC_UNPULLED &&
+            (getenv("MESHNODE_KEY") != NULL ||
+             meshsync_workcopy_locate(pin, NULL, NULL, NULL) != MESHSYNC_E_NOT_FOUND));
+}
+
+static int hook_pull(struct hook *hook)
+{
+    struct msy_buf *pins = &hook->buffers[0];
+    const meshsync_status status = msy_git_ask(
+        ".", MSY_GIT_ARGS("ls-files", "-z", "--", ("*" MSY_WC_PIN_SUFFIX)), pins, &hook->error);
+    int code = status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(hook->ctx, status, &hook->error);
+    const char *last = "";
+    for (size_t at = 0; status == MESHSYNC_OK && at < pins->len; at += strlen(last) + 1) {
+        char *pin = (char *)pins->data + at;
+        if (strcmp(pin, last) != 0 && hook_needs_pull(pin)) { /* A conflict has several stages. */
+            versions_choose_node(hook->ctx, pin);
+            const int own = cmd_pull(hook->ctx, 1, &pin);
+            code = code == CLI_EXIT_DONE ? own : code;
+            if (own != CLI_EXIT_DONE && !hook->ctx->json) {
+                io_errf(&hook->ctx->io,
+                        "note: Git has changed %s, but the files have not followed; continue with "
+                        "'meshnode pull'\n",
+                        pin);
+            }
+        }
+        last = pin;
+    }
+    return code;
+}
+
+/* ---- Before a push ---- */
+
+/* `entry` is a line of ls-tree: "MODE blob ID\tPATH". */
+static int hook_check_entry(struct hook *hook, char *entry, const struct msy_buf *new_objects)
+{
+    struct msy_buf *text = &hook->buffers[3];
+    char *id = strstr(entry, " blob "), *path = strchr(entry, '\t');
+    const char *suffix = strrchr(entry, '.');
+    if (strncmp(entry, "100", 3) != 0 || id == NULL || path == NULL || suffix == NULL ||
+        strcmp(suffix, MSY_WC_PIN_SUFFIX) != 0) {
+        return CLI_EXIT_DONE;
+    }
+    id += strlen(" blob ");
+    *path++ = '\0';
+    if (strstr((const char *)new_objects->data, id) == NULL) {
+        return CLI_EXIT_DONE;
+    }
+    text->max = MSY_WC_PIN_BYTES_MAX + 1;
+    meshsync_status status =
+        msy_git_ask(".", MSY_GIT_ARGS("cat-file", "blob", id), text, &hook->error);
+    if (status == MESHSYNC_E_LIMIT) {
+        return CLI_EXIT_DONE; /* It is too long for a pin. */
+    }
+    const int code = hook_choose_node(hook, path);
+    if (status == MESHSYNC_OK && code == CLI_EXIT_DONE) {
+        status = msy_wc_check_pullable(path, msy_buf_bytes(text), &hook->options, &hook->error);
+    }
+    return status == MESHSYNC_OK ? code : cli_error(hook->ctx, status, &hook->error);
+}
+
+/* Checks the pins of a commit that no remote has yet. `known` is the remote's present value. */
+static int hook_check_ref(struct hook *hook, const char *pushed, const char *known)
+{
+    struct msy_buf *objects = &hook->buffers[1], *tree = &hook->buffers[2];
+    int code = CLI_EXIT_DONE;
+    meshsync_status status =
+        msy_git_ask(".",
+                    MSY_GIT_ARGS("rev-list", "--objects", "--no-object-names", "--ignore-missing",
+                                 pushed, "--not", "--remotes", known, "--"),
+                    objects, &hook->error);
+    /* A new pin takes a commit, a tree and a blob. A deletion or a tagged blob has fewer. */
+    const char *second = status == MESHSYNC_OK ? strchr((const char *)objects->data, '\n') : NULL;
+    if (status == MESHSYNC_OK && (second == NULL || strchr(second + 1, '\n') == NULL)) {
+        return code;
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_git_ask(".", MSY_GIT_ARGS("ls-tree", "-r", "-z", pushed), tree, &hook->error);
+    }
+    for (size_t at = 0; status == MESHSYNC_OK && at < tree->len;) {
+        char *entry = (char *)tree->data + at;
+        at += strlen(entry) + 1;
+        const int own = hook_check_entry(hook, entry, objects);
+        code = code == CLI_EXIT_DONE ? own : code;
+    }
+    return status == MESHSYNC_OK ? code : cli_error(hook->ctx, status, &hook->error);
+}
+
+/* Each line of the input is "LOCAL-NAME ID REMOTE-REF ID". Only the first part can have spaces. */
+static int hook_check(struct hook *hook)
+{
+    int code = CLI_EXIT_DONE;
+    char *line = NULL;
+    size_t size = 0;
+    while (getline(&line, &size, stdin) > 0) {
+        char *words[3] = {NULL};
+        line[strcspn(line, "\n")] = '\0';
+        for (size_t i = 0; i < 3 && (words[i] = strrchr(line, ' ')) != NULL; i++) {
+            *words[i]++ = '\0';
+        }
+        if (words[2] != NULL && words[0][0] != '-' && words[2][0] != '-') {
+            const int own = hook_check_ref(hook, words[2], words[0]);
+            code = code == CLI_EXIT_DONE ? own : code;
+        }
+    }
+    free(line);
+    if (code != CLI_EXIT_DONE && !hook->ctx->json) {
+        io_err(&hook->ctx->io, "note: others could not pull what these commits pin; 'git push "
+                               "--no-verify' sends them anyway\n");
+    }
+    return code;
+}
+
+/* ---- Drivers ---- */
+
+/* The arguments are PIN BASE OURS THEIRS MARKER-SIZE, and the result replaces OURS. */
+static int hook_merge(struct hook *hook, char **argv)
+{
+    struct msy_buf *merged = &hook->buffers[3];
+    const struct msy_wc_pin_merge request = {.path = argv[0],
+                                             .base = hook_read_pin(argv[1], &hook->buffers[0]),
+                                             .ours = hook_read_pin(argv[2], &hook->buffers[1]),
+                                             .theirs = hook_read_pin(argv[3], &hook->buffers[2]),
+                                             .merged = merged};
+    meshsync_status status =
+        hook_choose_node(hook, argv[0]) == CLI_EXIT_DONE
+            ? msy_wc_merge_pins(&request, &hook->options, &hook->report, &hook->error)
+            : MESHSYNC_E_TYPE;
+    if (status == MESHSYNC_OK) {
+        const int fd = open(argv[2], O_WRONLY | O_TRUNC | O_CLOEXEC);
+        const int failure = fd >= 0 ? msy_fs_write(fd, msy_buf_bytes(merged)) : errno;
+        msy_fs_close(fd);
+        return failure == 0 ? CLI_EXIT_DONE
+                            : cli_fail(hook->ctx, MESHSYNC_E_IO, "cannot write the merged pin: %s",
+                                       strerror(failure));
+    }
+    /* A pull can go on from these markers. Their base serves a criss-cross merge. */
+    const bool is_merged =
+        msy_git_ask(".",
+                    MSY_GIT_ARGS("merge-file", status != MESHSYNC_E_TYPE ? "--diff3" : "--quiet",
+                                 "--marker-size", argv[4], "-L", "ours", "-L", "base", "-L",
+                                 "theirs", "--", argv[2], argv[1], argv[3]),
+                    merged, &(meshsync_error){0}) == MESHSYNC_OK;
+    if (!is_merged && status != MESHSYNC_E_TYPE) {
+        (void)path_report_fail(hook->ctx, &hook->error, hook->report);
+        io_err(&hook->ctx->io, "note: 'meshnode pull' continues the merge of this pin\n");
+    }
+    return is_merged ? CLI_EXIT_DONE : CLI_EXIT_NEGATIVE;
+}
+
+static void hook_list_files(struct hook *hook, const char *path, const char *const files[2])
+{
+    struct msy_wc_pin pins[2];
+    for (size_t i = 0; i < 2; i++) {
+        if (msy_wc_pin_parse(hook_read_pin(files[i], &hook->buffers[i]), "", &pins[i], NULL) !=
+            MESHSYNC_OK) {
+            return;
+        }
+    }
+    if (hook_choose_node(hook, path) != CLI_EXIT_DONE) {
+        return;
+    }
+    /* Only a version that is unknown here is worth waiting for the network. */
+    meshsync_status status = MESHSYNC_E_NOT_FOUND;
+    for (int i = 0; i < 2 && status == MESHSYNC_E_NOT_FOUND; i++) {
+        hook->options.flags = i == 0 ? MESHSYNC_WORKCOPY_OFFLINE : 0;
+        meshsync_workcopy_report_free(hook->report);
+        status = meshsync_workcopy_diff(path, pins[0].version.name, pins[1].version.name,
+                                        &hook->options, &hook->report, &hook->error);
+    }
+    if (status == MESHSYNC_OK) {
+        (void)path_report_print(hook->ctx, PATH_REPORT_DIFF, hook->report);
+    } else {
+        io_printf(&hook->ctx->io, "the changed files are unknown: %s\n", hook->error.message);
+    }
+}
+
+/* The arguments are PIN OLD-FILE ID MODE NEW-FILE ID MODE, and after a rename NEW-PIN and a text.
+ * The output begins with an ordinary patch, which 'git apply' accepts. */
+static int hook_diff(struct hook *hook, int argc, char **argv)
+{
+    struct io *io = &hook->ctx->io;
+    struct msy_buf *patch = &hook->buffers[2];
+    const char *const files[] = {argv[1], argv[4]};
+    const char *const names[] = {argv[0], argv[argc > 7 ? 7 : 0]};
+    const meshsync_status status = msy_git_compare(".", files[0], files[1], patch, &hook->error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(hook->ctx, status, &hook->error);
+    }
+    const char *hunks = strstr((const char *)patch->data, "\n@@ ");
+    io_printf(io, "diff --git a/%s b/%s\n", names[0], names[1]);
+    if (argc > 8) {
+        io_text(io, argv[8]);
+    } else if (strcmp(argv[3], argv[6]) != 0) {
+        const bool is_new = argv[3][0] == '.', is_gone = argv[6][0] == '.';
+        if (is_new || is_gone) {
+            io_printf(io, "%s file mode %s\n", is_new ? "new" : "deleted", argv[is_new ? 6 : 3]);
+        } else {
+            io_printf(io, "old mode %s\nnew mode %s\n", argv[3], argv[6]);
+        }
+    }
+    for (size_t i = 0; hunks != NULL && i < 2; i++) {
+        const bool exists = strcmp(files[i], "/dev/null") != 0;
+        io_printf(io, "%s %s%s\n", i == 0 ? "---" : "+++",
+                  !exists  ? files[i]
+                  : i == 0 ? "a/"
+                           : "b/",
+                  exists ? names[i] : "");
+    }
+    if (hunks != NULL) {
+        io_out(io, hunks + 1, patch->len - (size_t)(hunks + 1 - (const char *)patch->data));
+        hook_list_files(hook, names[1], files);
+    } else if (strstr((const char *)patch->data, "\nBinary files ") != NULL) {
+        io_printf(io, "Binary files a/%s and b/%s differ\n", names[0], names[1]);
+    }
+    return CLI_EXIT_DONE;
+}
+
+static int hook_run(struct hook *hook, const char *name, int argc, char **argv)
+{
+    if (strcmp(name, "diff") == 0 && argc == 1) {
+        io_printf(&hook->ctx->io, "* Unmerged path %s\n", argv[0]);
+        return CLI_EXIT_DONE;
+    }
+    return strcmp(name, "pull") == 0 && argc == 0    ? hook_pull(hook)
+           : strcmp(name, "check") == 0 && argc == 0 ? hook_check(hook)
+           : strcmp(name, "merge") == 0 && argc == 5 ? hook_merge(hook, argv)
+           : strcmp(name, "diff") == 0 && argc >= 7
+               ? hook_diff(hook, argc, argv)
+               : cli_usage(hook->ctx, "only Git runs 'git hook %s'; see 'meshnode git install'",
+                           name);
+}
+
+int cmd_git_hook(struct cli_context *ctx, int argc, char **argv)
+{
+    struct hook hook = {.ctx = ctx};
+    msy_alloc_init(&hook.alloc, NULL, NULL, 0);
+    for (size_t i = 0; i < HOOK_BUFFERS; i++) {
+        msy_buf_init(&hook.buffers[i], &hook.alloc, HOOK_BYTES_MAX);
+    }
+    const int code = hook_run(&hook, argv[0], argc - 1, argv + 1);
+    meshsync_workcopy_report_free(hook.report);
+    for (size_t i = 0; i < HOOK_BUFFERS; i++) {
+        msy_buf_fini(&hook.buffers[i]);
+    }
+    return code;
+}
