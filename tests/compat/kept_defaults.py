@@ -147,9 +147,9 @@ def write_erasures(place: Place) -> None:
     write_files({"scans/a": "A" * 9000, "scans/a-twin": "A" * 9000,
                  "scans/b": "B" * 9000, "scans/b-twin": "B" * 9000})
     node.must("push", TOP / "scans")
-    node.must("erase", "scans", "files", "a")
+    node.run("erase", "scans", "files", "a")  # Each fails, because its twin remains.
     node.must("erase", "scans", "--dismiss")
-    node.must("erase", "scans", "files", "b")
+    node.run("erase", "scans", "files", "b")
     assert {"erasures", "scrubbed"} <= set(os.listdir(node.folder))
     (TOP / "scans.mesh").rename(TOP / "scans.pin")  # kept_vectors.py needs one node beside a pin.
     old = node_in(place, "erased-0.5", releases.meshnode("0.5"))

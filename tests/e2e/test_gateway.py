@@ -392,7 +392,7 @@ def erased(checks, api, ada, client):
     checks.equal(statuses("before"), incomplete, "a second erasure")
     checks.equal(client.s3("/cut/with", method="HEAD").status, 404, "a client goes on to list")
     checks.that(("with/", None) in client.list("cut", "", "/"), "the versions are still listed")
-    ada.must("erase", "s", "c.1", "a")
+    checks.equal(ada.run("erase", "s", "c.1", "a").code, 1, "the collection c has a copy")
     checks.equal([client.s3("/s", {"prefix": prefix}).status
                   for prefix in ("v1/", "v1/c.1/", "v1/c/", "now/c")], [410, 410, 200, 200],
                  "a collection whose only file was erased")
