@@ -25,7 +25,7 @@ manylinux="$sysroot gcc libc6-dev dpkg-dev automake jq patchelf tcl"
 campaign="$check $servers $sysroot clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     bindfs fuse3 e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd
     iproute2 iptables tinyproxy-bin runsc
-    zsh fish curl gpg rsync chromium nginx procps libsqlite3-0 libsqlcipher0"
+    git-lfs zsh fish curl gpg rsync chromium nginx procps libsqlite3-0 libsqlcipher0"
 packaging="$campaign musl-tools lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2
     $manylinux qemu-system-arm cpio"
 case $purpose in

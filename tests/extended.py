@@ -27,4 +27,6 @@ EXTENDED = (
     # Other releases of the Python packages, another way to install, and more HTTP clients.
     "wheel new python again", "python from git", "plain operate/test_http_generated",
     "gateway/test_clients",
+    # Installing DVC takes longer than its test. CI runs the same guide with Git LFS.
+    "dvc e2e/test_moving_in",
 )

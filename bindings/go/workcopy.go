@@ -237,10 +237,25 @@ func Pull(ctx context.Context, path string, options *PathOptions) (PathReport, e
 	})
 }
 
-// PullAll pulls all pins in and below the working directory, and returns the first error.
+// PullAll pulls all pins of the Git work tree, or outside one those in and below the working
+// directory. It returns the first error.
 func PullAll(ctx context.Context, options *PathOptions) ([]PathReport, error) {
 	return options.all(ctx, func(c *raw.Call, o *raw.WorkcopyOptions, out **raw.WorkcopyReport) {
 		c.WorkcopyPull(nil, o, out)
+	})
+}
+
+// PushAll pushes those paths of [PullAll] that are here.
+func PushAll(ctx context.Context, options *PathOptions) ([]PathReport, error) {
+	return options.all(ctx, func(c *raw.Call, o *raw.WorkcopyOptions, out **raw.WorkcopyReport) {
+		c.WorkcopyPush(nil, o, out)
+	})
+}
+
+// StatusAll calls [Status] for the paths of [PullAll].
+func StatusAll(ctx context.Context, options *PathOptions) ([]PathReport, error) {
+	return options.all(ctx, func(c *raw.Call, o *raw.WorkcopyOptions, out **raw.WorkcopyReport) {
+		c.WorkcopyStatus(nil, o, out)
 	})
 }
 

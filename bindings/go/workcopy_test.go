@@ -52,6 +52,8 @@ func TestPushAndPull(t *testing.T) {
 	equal(t, must(Prune(ctx, "d", 1, here)).Versions[0].ID, second.Version)
 	check(os.RemoveAll("d"))
 	equal(t, len(must(PullAll(ctx, here))), 1)
+	equal(t, len(must(StatusAll(ctx, here))), 1)
+	equal(t, len(must(PushAll(ctx, here))), 1)
 	equal(t, string(must(os.ReadFile("d/a"))), "333")
 
 	lasting := InviteOptions{Role: RolePusher, Expires: Never}

@@ -571,6 +571,10 @@ COMMANDS["push"] = Command("push absent", {
 COMMANDS["pull"] = Command("pull absent", {
     **REMOTE, **SELECTION, "force": PUSHED_FLAG, "merge": PUSHED_FLAG})
 COMMANDS["log"] = Command("log absent", REMOTE)
+READING = {**REMOTE, "at": replace(PUSHED_NAME, shown_by="tests/e2e/test_read_versions.py")}
+COMMANDS["ls"] = Command("ls ./absent", {
+    **READING, "recursive": replace(PUSHED_FLAG, shown_by=READING["at"].shown_by)})
+COMMANDS["cat"] = Command("cat ./absent", READING)
 COMMANDS["prune"] = Command("prune absent --keep 1", {
     **REMOTE, "keep": Option("1", "2", "all", base="prune absent", shown_by=PUSHED),
     "grace": replace(SECONDS, shown_by=STORED), "yes": PUSHED_FLAG, "dry-run": PUSHED_FLAG})

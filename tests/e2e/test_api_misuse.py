@@ -80,9 +80,11 @@ query_open:options query_close:view query_purge:view query_find:query query_near
 quarantine_open:proposed profile_rows:profile branch_create:options branch_merge:options
 branch_next:related cold_flush:options
 workcopy_pull:path workcopy_clone:path workcopy_diff:before workcopy_diff:after
+workcopy_push:path workcopy_status:path workcopy_find:name workcopy_list:name workcopy_read:name
+workcopy_close:reader
 """.split() + [f"workcopy_{name}:{parameter}" for parameter in ("options", "report")
                for name in ("push", "pull", "clone", "status", "log", "diff", "prune", "locate",
-                            "space_log", "space_diff", "report_free")]
+                            "space_log", "space_diff", "report_free", "open", "open_named")]
 
 
 class Bytes(ctypes.Structure):

@@ -316,7 +316,8 @@ def refused(trials, name, table, running):
                         answer.error() and answer.out == "", f"{line} is refused", answer)
         if name not in (*WITHOUT_NODE, "run", "restore", "shrink", "repair", "encrypt",
                         "key protect", "key rotate", "key discard", "share", "clone",
-                        "audit verify", "migrate", "push", "pull", "log", "prune") and (
+                        "audit verify", "migrate", "push", "pull", "log", "ls", "cat",
+                        "prune") and (
                 says or not data and "--file" not in line) and not line.startswith("-d"):
             answer = ask(running.folder, [*trials.words(line), "--json"])
             checks.that(answer.code > 0 and says in answer.err, f"{line}, by the socket", answer)

@@ -57,6 +57,8 @@ def cases(world):
         "push": [Case(EVIL + "?")],  # test_version_commands.py has hostile files and messages.
         "pull": [Case(EVIL + "?")],
         "log": [Case(EVIL + "?")],
+        "ls": [Case(EVIL + "?")],
+        "cat": [Case(EVIL + "?")],
         "prune": [Case(EVIL + "?", "--keep", "1")],
         "git install": [Case(EVIL, shows=False)],  # The test may run inside a repository.
         "git uninstall": [Case(EVIL, shows=False)],

@@ -25,7 +25,7 @@ LINES = {
     "lineage": "s r", "profile": "s r", "sql": "s SELECT*FROM\"r\"",
     "share": "no-such-folder", "clone": "no-ticket copy",
     "push": "absent/x", "pull": "absent/x", "log": "absent/x", "prune": "absent/x --keep 1",
-    "rules": "s r", "quarantine": "s r",
+    "ls": "./absent", "cat": "./absent", "rules": "s r", "quarantine": "s r",
     "branch": "s r copy", "space caught-up": "s", "space resync": "s",
     "task aggregate": f"s {0:064}", "task submit": f"s {0:064} -", "task result": f"s {0:064} 1",
     "space compact": "s --dry-run", "space invite": "s", "content info": "s files k",
@@ -92,7 +92,8 @@ def durations(checks, node, uses):
                         f"{name} {option} {text}", answer)
         if name == "run":
             checks.that(node.start(extra=(option, "P1DT12H")) and node.stop() == 0, f"run {option}")
-        elif name in ("share", "clone", "push", "pull", "log", "prune", "storage sync"):
+        elif name in ("share", "clone", "push", "pull", "log", "ls", "cat", "prune",
+                      "storage sync"):
             # They get as far as their first argument.
             answer = ask(node, name, option, "PT1H30M")
             checks.that(answer.error() and option not in answer.err, f"{name} {option}", answer)

@@ -977,7 +977,9 @@ const struct api_case api_cases[] = {
     {"meshsync_workcopy_pull meshsync_workcopy_clone meshsync_workcopy_status "
      "meshsync_workcopy_log meshsync_workcopy_diff meshsync_workcopy_prune "
      "meshsync_workcopy_locate meshsync_workcopy_space_log meshsync_workcopy_space_diff "
-     "meshsync_workcopy_erased_files",
+     "meshsync_workcopy_erased_files meshsync_workcopy_open meshsync_workcopy_open_named "
+     "meshsync_workcopy_find meshsync_workcopy_list meshsync_workcopy_read "
+     "meshsync_workcopy_close",
      case_pushed},
     {"meshsync_storage_add meshsync_storage_remove meshsync_storage_locate meshsync_storage_sync "
      "meshsync_storage_get meshsync_storage_unconfirmed_at meshsync_storage_confirm "

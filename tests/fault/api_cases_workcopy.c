@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include <meshsync/workcopy.h>
+#include <meshsync/workcopy_read.h>
 
 #include "fault/api_cases.h"
 
@@ -36,6 +36,33 @@ static int32_t refuse_file(void *user, const char *path)
     return 1;
 }
 
+static int32_t count_entry(void *count, const meshsync_workcopy_entry *entry)
+{
+    (void)entry;
+    ++*(int *)count;
+    return 0;
+}
+
+static meshsync_status read_pushed(const char *path, const meshsync_workcopy_options *options,
+                                   meshsync_error *error)
+{
+    meshsync_workcopy_reader *reader = NULL;
+    meshsync_workcopy_entry entry = {.bytes = 0};
+    uint8_t data[64];
+    meshsync_workcopy_range range = {.buffer = data, .len = sizeof data};
+    int count = 0;
+    meshsync_status status = meshsync_workcopy_open_named("pushed", options, &reader, NULL, error);
+    meshsync_workcopy_close(reader);
+    reader = NULL;
+    AND_THEN(meshsync_workcopy_open(path, options, &reader, NULL, error));
+    AND_THEN(meshsync_workcopy_find(reader, NULL, &entry, error));
+    AND_THEN(meshsync_workcopy_list(reader, "", 0, count_entry, &count, error));
+    AND_THEN(meshsync_workcopy_read(reader, NULL, &range, error));
+    meshsync_workcopy_close(reader);
+    assert_true(status != MESHSYNC_OK || (count == 1 && range.got > 0 && range.got == entry.bytes));
+    return status;
+}
+
 meshsync_status case_pushed(struct api_world *world)
 {
     meshsync_workcopy_options options = {.size = sizeof options, .node = world->nodes[0]};
@@ -50,6 +77,7 @@ meshsync_status case_pushed(struct api_world *world)
     AND_THEN(meshsync_space_find(options.node, report->space, &space, error));
     meshsync_workcopy_report_free(report);
     AND_THEN(meshsync_workcopy_pull(path, &options, NULL, error));
+    AND_THEN(read_pushed(path, &options, error));
     AND_THEN(meshsync_workcopy_prune(path, 1, &options, NULL, error));
     AND_THEN(meshsync_workcopy_status(path, &options, NULL, error));
     AND_THEN(meshsync_workcopy_log(path, &options, NULL, error));

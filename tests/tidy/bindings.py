@@ -57,6 +57,7 @@ PACKAGE_LAYERS = (
     ("_file_batch", "_open"),
     ("_feast_search", "_file_listing", "_fs_ahead", "_fs_joining", "_fs_reader", "_old_pickles",
      "_workcopy"),
+    ("_fs_versions", "_fs_writer"),
     ("__init__", "_mlflow", "feast", "fs", "openlineage", "torch"),
     ("__main__",),
 )

@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Wraps workcopy.h and read_key.h. Texts cross as bytes, because paths need not be UTF-8. */
+/* Wraps workcopy.h, workcopy_read.h and read_key.h. Texts cross as bytes, because paths need not be
+ * UTF-8. */
 #include "core.h"
 
 #include <meshsync/read_key.h>
-#include <meshsync/workcopy.h>
+#include <meshsync/workcopy_read.h>
 #include <string.h>
 
 #include "signals.h"
 
+#define WORKCOPY_NAME "meshsync.workcopy"
+
+/* A capsule owns it, and its context is the tuple from which the options borrow. */
 struct workcopy {
     const char *command, *path, *first, *second;
     unsigned long long keep;
@@ -15,6 +19,8 @@ struct workcopy {
     PyObject *progress;
     meshsync_options node_options;
     meshsync_workcopy_options options;
+    const char **addresses, **patterns;
+    meshsync_workcopy_reader *reader;
 };
 
 /* An exception stays set until the call returns, as one from the supplier of the secret does. */
@@ -101,8 +107,8 @@ static PyObject *workcopy_reports(const meshsync_workcopy_report *one)
     return all;
 }
 
-static meshsync_status workcopy_dispatch(const struct workcopy *call,
-                                         meshsync_workcopy_report **report, meshsync_error *error)
+static meshsync_status workcopy_dispatch(struct workcopy *call, meshsync_workcopy_report **report,
+                                         meshsync_error *error)
 {
     const meshsync_workcopy_options *options = &call->options;
     if (strcmp(call->command, "push") == 0) {
@@ -118,6 +124,9 @@ static meshsync_status workcopy_dispatch(const struct workcopy *call,
         return meshsync_workcopy_diff(call->path, call->first, call->second, options, report,
                                       error);
     }
+    if (strcmp(call->command, "open") == 0) {
+        return meshsync_workcopy_open_named(call->path, options, &call->reader, report, error);
+    }
     if (strcmp(call->command, "prune") == 0) {
         return meshsync_workcopy_prune(call->path, call->keep, options, report, error);
     }
@@ -126,7 +135,16 @@ static meshsync_status workcopy_dispatch(const struct workcopy *call,
                : meshsync_workcopy_status(call->path, options, report, error);
 }
 
-static PyObject *workcopy_run(struct workcopy *call)
+static void workcopy_close_reader(struct workcopy *call)
+{
+    meshsync_workcopy_reader *reader = call->reader;
+    call->reader = NULL;
+    PyThreadState *state = PyEval_SaveThread();
+    meshsync_workcopy_close(reader);
+    PyEval_RestoreThread(state);
+}
+
+static PyObject *workcopy_run(struct workcopy *call, PyObject *capsule)
 {
     meshsync_workcopy_report *report = NULL;
     meshsync_error error = {.status = 0};
@@ -144,9 +162,12 @@ static PyObject *workcopy_run(struct workcopy *call)
     const bool raised =
         core_signal_raise() || PyErr_Occurred() != NULL ||
         (status != MESHSYNC_OK && call->node != NULL && core_check(call->node) != 0);
-    PyObject *result =
-        raised ? NULL
-               : Py_BuildValue("(NN)", workcopy_error(status, &error), workcopy_reports(report));
+    PyObject *result = raised ? NULL
+                              : Py_BuildValue("(NNO)", workcopy_error(status, &error),
+                                              workcopy_reports(report), capsule);
+    if (result == NULL) {
+        workcopy_close_reader(call);
+    }
     meshsync_workcopy_report_free(report);
     return result;
 }
@@ -175,46 +196,174 @@ static const char **workcopy_texts_from(PyObject *tuple, size_t *count)
     return texts;
 }
 
-/* workcopy(command, (path, first, second, directory, key, at, tag, message, to, storage), peers,
- * only, (keep, flags, timeout_ms, grace_ms), node or supplier of a secret, progress)
- * -> (error, reports) */
-static PyObject *workcopy_call(PyObject *module, PyObject *args)
+/* A reader that is still open belongs to the parent of this process. */
+static void workcopy_free(PyObject *capsule)
 {
-    struct workcopy call = {
-        .options = {.size = sizeof call.options, .progress = workcopy_progress}};
-    meshsync_workcopy_options *options = &call.options;
+    struct workcopy *call = PyCapsule_GetPointer(capsule, WORKCOPY_NAME);
+    Py_XDECREF((PyObject *)PyCapsule_GetContext(capsule));
+    PyMem_Free(call->addresses);
+    PyMem_Free(call->patterns);
+    PyMem_Free(call);
+}
+
+static bool workcopy_parse(struct workcopy *call, PyObject *args)
+{
+    meshsync_workcopy_options *options = &call->options;
     int (*const text)(PyObject *, void *) = workcopy_text_from;
     PyObject *peers = NULL, *only = NULL, *node = NULL;
     unsigned long long flags = 0, timeout_ms = 0, grace_ms = 0;
-    (void)module;
-    if (!PyArg_ParseTuple(args, "s(O&O&O&O&O&O&O&O&O&O&)O!O!(KKKK)OO", &call.command, text,
-                          &call.path, text, &call.first, text, &call.second, text,
+    *options = (meshsync_workcopy_options){
+        .size = sizeof *options, .progress = workcopy_progress, .user = call};
+    if (!PyArg_ParseTuple(args, "s(O&O&O&O&O&O&O&O&O&O&)O!O!(KKKK)OO", &call->command, text,
+                          &call->path, text, &call->first, text, &call->second, text,
                           &options->directory, text, &options->key, text, &options->at, text,
                           &options->tag, text, &options->message, text, &options->to, text,
                           &options->storage, &PyTuple_Type, &peers, &PyTuple_Type, &only,
-                          &call.keep, &flags, &timeout_ms, &grace_ms, &node, &call.progress)) {
-        return NULL;
+                          &call->keep, &flags, &timeout_ms, &grace_ms, &node, &call->progress)) {
+        return false;
     }
     if (PyObject_TypeCheck(node, core.node)) {
-        call.node = (struct core_node *)node;
-        options->node = call.node->handle;
+        call->node = (struct core_node *)node;
+        options->node = call->node->handle;
     } else {
-        core_node_defaults(&call.node_options, node);
-        options->node_options = &call.node_options;
+        core_node_defaults(&call->node_options, node);
+        options->node_options = &call->node_options;
     }
-    const char **addresses = workcopy_texts_from(peers, &options->peers_count);
-    const char **patterns =
-        addresses == NULL ? NULL : workcopy_texts_from(only, &options->only_count);
-    options->peers = addresses;
-    options->only = patterns;
+    call->addresses = workcopy_texts_from(peers, &options->peers_count);
+    call->patterns =
+        call->addresses == NULL ? NULL : workcopy_texts_from(only, &options->only_count);
+    options->peers = call->addresses;
+    options->only = call->patterns;
     options->flags = flags;
     options->grace_ms = grace_ms;
     options->timeout_ms = timeout_ms;
-    options->user = &call;
-    PyObject *result = patterns == NULL ? NULL : workcopy_run(&call);
-    PyMem_Free(addresses);
-    PyMem_Free(patterns);
+    return call->patterns != NULL;
+}
+
+/* workcopy(command, (path, first, second, directory, key, at, tag, message, to, storage), peers,
+ * only, (keep, flags, timeout_ms, grace_ms), node or supplier of a secret, progress)
+ * -> (error, reports, reader). The command "open" opens the reader, which the caller must close. */
+static PyObject *workcopy_call(PyObject *module, PyObject *args)
+{
+    struct workcopy *call = PyMem_Calloc(1, sizeof *call);
+    PyObject *capsule =
+        call != NULL ? PyCapsule_New(call, WORKCOPY_NAME, workcopy_free) : PyErr_NoMemory();
+    (void)module;
+    if (capsule == NULL) {
+        PyMem_Free(call);
+        return NULL;
+    }
+    (void)PyCapsule_SetContext(capsule, Py_NewRef(args));
+    PyObject *result = workcopy_parse(call, args) ? workcopy_run(call, capsule) : NULL;
+    Py_DECREF(capsule);
     return result;
+}
+
+/* ---- Readers. The caller serializes the calls. All but the last return (error, result). ---- */
+
+static int workcopy_from(PyObject *capsule, void *out)
+{
+    return (*(struct workcopy **)out = PyCapsule_GetPointer(capsule, WORKCOPY_NAME)) != NULL;
+}
+
+/* Takes over `result`. */
+static PyObject *workcopy_outcome(meshsync_status status, const meshsync_error *error,
+                                  PyObject *result)
+{
+    PyObject *outcome = core_signal_raise() || PyErr_Occurred() != NULL
+                            ? NULL
+                            : Py_BuildValue("(NO)", workcopy_error(status, error),
+                                            status == MESHSYNC_OK ? result : Py_None);
+    Py_XDECREF(result);
+    return outcome;
+}
+
+static PyObject *workcopy_entry(const meshsync_workcopy_entry *entry)
+{
+    return Py_BuildValue("(yiKy#)", entry->name, (int)entry->kind, (unsigned long long)entry->bytes,
+                         (const char *)entry->id, (Py_ssize_t)sizeof entry->id);
+}
+
+/* workcopy_find(reader, name): the result is (name, kind, bytes, id). */
+static PyObject *workcopy_find(PyObject *module, PyObject *args)
+{
+    struct workcopy *call = NULL;
+    const char *name = NULL;
+    meshsync_workcopy_entry entry;
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O&y", workcopy_from, &call, &name)) {
+        return NULL;
+    }
+    PyThreadState *state = PyEval_SaveThread();
+    const meshsync_status status = meshsync_workcopy_find(call->reader, name, &entry, &error);
+    PyEval_RestoreThread(state);
+    return workcopy_outcome(status, &error, status == MESHSYNC_OK ? workcopy_entry(&entry) : NULL);
+}
+
+static int32_t workcopy_append(void *all, const meshsync_workcopy_entry *entry)
+{
+    const PyGILState_STATE state = PyGILState_Ensure();
+    PyObject *item = workcopy_entry(entry);
+    const bool has_failed = item == NULL || PyList_Append(all, item) != 0;
+    Py_XDECREF(item);
+    PyGILState_Release(state);
+    return has_failed;
+}
+
+/* workcopy_list(reader, name) */
+static PyObject *workcopy_list(PyObject *module, PyObject *args)
+{
+    struct workcopy *call = NULL;
+    const char *name = NULL;
+    meshsync_error error = {.status = 0};
+    (void)module;
+    PyObject *all =
+        PyArg_ParseTuple(args, "O&y", workcopy_from, &call, &name) ? PyList_New(0) : NULL;
+    if (all == NULL) {
+        return NULL;
+    }
+    PyThreadState *state = PyEval_SaveThread();
+    const meshsync_status status =
+        meshsync_workcopy_list(call->reader, name, 0, workcopy_append, all, &error);
+    PyEval_RestoreThread(state);
+    return workcopy_outcome(status, &error, all);
+}
+
+/* workcopy_read(reader, name, offset, length), for a range inside the file. */
+static PyObject *workcopy_read(PyObject *module, PyObject *args)
+{
+    struct workcopy *call = NULL;
+    const char *name = NULL;
+    unsigned long long offset = 0;
+    Py_ssize_t len = 0;
+    meshsync_error error = {.status = 0};
+    (void)module;
+    PyObject *data = PyArg_ParseTuple(args, "O&yKn", workcopy_from, &call, &name, &offset, &len)
+                         ? PyBytes_FromStringAndSize(NULL, len)
+                         : NULL;
+    if (data == NULL) {
+        return NULL;
+    }
+    meshsync_workcopy_range range = {offset, PyBytes_AsString(data), (size_t)len, 0};
+    PyThreadState *state = PyEval_SaveThread();
+    const meshsync_status status = meshsync_workcopy_read(call->reader, name, &range, &error);
+    PyEval_RestoreThread(state);
+    if (status == MESHSYNC_OK && range.got != range.len) {
+        PyErr_SetString(PyExc_ValueError, "the range ends after the file");
+    }
+    return workcopy_outcome(status, &error, data);
+}
+
+static PyObject *workcopy_close(PyObject *module, PyObject *capsule)
+{
+    struct workcopy *call = NULL;
+    (void)module;
+    if (!workcopy_from(capsule, &call)) {
+        return NULL;
+    }
+    workcopy_close_reader(call);
+    Py_RETURN_NONE;
 }
 
 /* read_key(space, name, revokes): returns the new key, or "". */
@@ -242,6 +391,10 @@ int core_add_workcopy(PyObject *module)
 {
     static PyMethodDef functions[] = {
         {"workcopy", workcopy_call, METH_VARARGS, NULL},
+        {"workcopy_find", workcopy_find, METH_VARARGS, NULL},
+        {"workcopy_list", workcopy_list, METH_VARARGS, NULL},
+        {"workcopy_read", workcopy_read, METH_VARARGS, NULL},
+        {"workcopy_close", workcopy_close, METH_O, NULL},
         {"read_key", workcopy_read_key, METH_VARARGS, NULL},
         {NULL, NULL, 0, NULL},
     };

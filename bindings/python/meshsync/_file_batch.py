@@ -74,6 +74,8 @@ class Source(NamedTuple):
     added_to: Space | None = None
     """The space to which `content` was added for this write, if it was."""
     reader: Reader | None = None
+    id: str = ""
+    """The id of the content, if the bytes are one."""
 
     def chunks(self) -> Iterator[bytes]:
         for start in range(0, self.size, COPY_BYTES):
@@ -87,7 +89,8 @@ class Source(NamedTuple):
 
 def of_content(space: Space, content: Content, timeout: float | None = None) -> Source:
     reader = Reader(space, content, Meter(timeout))
-    return Source(content.size, reader.read_range, content, space.name, True, reader=reader)
+    return Source(content.size, reader.read_range, content, space.name, True, reader=reader,
+                  id=content.id)
 
 
 def of_bytes(data: bytes) -> Source:

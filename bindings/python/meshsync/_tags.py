@@ -58,6 +58,10 @@ def resolve(space: _core.Space, name: str) -> Tag | None:
     return one if one is not None and not one.of and not one.clash else None
 
 
+def is_alias(space: _core.Space, name: str) -> bool:
+    return (one := _find(space, name)) is not None and bool(one.of)
+
+
 class TagsMixin(_core.Space):
     """The tag and alias methods of Space."""
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Sequence
-from typing import overload
+from typing import Any, overload
 
 from . import _arguments, _core, _log, _open, _secrets
 from ._contents import LocalPath
@@ -81,13 +81,14 @@ def _describe(error: Error, reports: list[PathReport]) -> None:
             error.add_note(escaped(f"{file.change}: {file.path}"))
 
 
-def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None, *,
-          first: bytes | None = None, second: bytes | None = None, keep: int = 0,
-          key: str | None = None, at: str | None = None, tag: str | None = None,
-          message: str | None = None, peers: str | Sequence[str] = (),
-          only: str | Sequence[str] | None = None, timeout: float | None = None,
-          to: LocalPath | None = None, storage: LocalPath | None = None, grace: float | None = None,
-          progress: Reporter = False, **flags: bool) -> list[PathReport]:
+def _invoke(command: str, path: LocalPath | None, node: Node | LocalPath | None, *,
+            first: bytes | None = None, second: bytes | None = None, keep: int = 0,
+            key: str | None = None, at: str | None = None, tag: str | None = None,
+            message: str | None = None, peers: str | Sequence[str] = (),
+            only: str | Sequence[str] | None = None, timeout: float | None = None,
+            to: LocalPath | None = None, storage: LocalPath | None = None,
+            grace: float | None = None, progress: Reporter = False,
+            **flags: bool) -> tuple[object, list[PathReport]]:
     if node is not None and not isinstance(node, Node):
         folder = os.path.realpath(expanded(node))
         node = _open._find(folder, "owner", "auto", "client") or node
@@ -104,7 +105,7 @@ def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None, *
     _log.start()
     with Meter(None, progress) as meter:
         phases = _Phases(meter)
-        failure, rows = _core.workcopy(
+        failure, rows, reader = _core.workcopy(
             command, texts, addresses, patterns, numbers,
             (node._inner or node) if isinstance(node, Node) else _supply_secret,
             None if meter.callback is None else phases)
@@ -114,6 +115,18 @@ def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None, *
                 _describe(error, reports)
             raise error
         phases.complete()
+    return reader, reports
+
+
+def open_named(name: str, node: Node | None, **options: Any) -> tuple[object, PathReport]:
+    """Open the version for a name in a URL. The caller must close the reader."""
+    reader, reports = _invoke("open", name, node, **options)
+    return reader, reports[0]
+
+
+def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None,
+          **options: Any) -> list[PathReport]:
+    reports = _invoke(command, path, node, **options)[1]
     for report in reports:
         is_first = any(not version.parents for version in report.versions) and report.created
         is_urgent = report.heads > 1 or (command == "push" and (is_first or not report.copies))
@@ -122,20 +135,36 @@ def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None, *
     return reports
 
 
-def push(path: LocalPath, *, to: LocalPath | None = None, tag: str | None = None,
+@overload
+def push(path: LocalPath, *, to: LocalPath | None = ..., tag: str | None = ...,
+         message: str | None = ..., only: str | Sequence[str] | None = ..., force: bool = ...,
+         detach: bool = ..., copy_links: bool = ..., approve: bool = ...,
+         replace_unpulled: bool = ..., node: Node | LocalPath | None = ...,
+         peers: str | Sequence[str] = ..., offline: bool = ..., timeout: float | None = ...,
+         storage: LocalPath | None = ..., progress: Reporter = ...) -> PathReport: ...
+@overload
+def push(path: None = ..., *, to: LocalPath | None = ..., tag: str | None = ...,
+         message: str | None = ..., only: str | Sequence[str] | None = ..., force: bool = ...,
+         detach: bool = ..., copy_links: bool = ..., approve: bool = ...,
+         replace_unpulled: bool = ..., node: Node | LocalPath | None = ...,
+         peers: str | Sequence[str] = ..., offline: bool = ..., timeout: float | None = ...,
+         storage: LocalPath | None = ..., progress: Reporter = ...) -> list[PathReport]: ...
+def push(path: LocalPath | None = None, *, to: LocalPath | None = None, tag: str | None = None,
          message: str | None = None,
          only: str | Sequence[str] | None = None, force: bool = False, detach: bool = False,
          copy_links: bool = False, approve: bool = False, replace_unpulled: bool = False,
          node: Node | LocalPath | None = None,
          peers: str | Sequence[str] = (), offline: bool = False, timeout: float | None = None,
-         storage: LocalPath | None = None, progress: Reporter = False) -> PathReport:
+         storage: LocalPath | None = None,
+         progress: Reporter = False) -> PathReport | list[PathReport]:
     """Record exactly what is in a directory or file, and write its pin PATH.mesh.
 
     A warning is logged if only this machine holds the version. Repeating an interrupted call
     completes it. The last six arguments mean the same in the other functions.
 
     Args:
-        path: The directory or file, or its pin.
+        path: The directory or file, or its pin. Without it, all pinned paths that are here are
+            pushed, and the result is a list.
         to: "s3://BUCKET/PREFIX" or a directory, which from now on holds the versions.
         tag: A permanent name for the version.
         message: A description of the version.
@@ -143,7 +172,7 @@ def push(path: LocalPath, *, to: LocalPath | None = None, tag: str | None = None
         force: Replace versions that others have pushed meanwhile, or a pin that is not pulled.
         detach: Leave "main" alone. Outside Git, also accept any base.
         copy_links: Record the targets of links that lead out of the path.
-        approve: Include the files that a pulled .meshignore has stopped ignoring.
+        approve: Include Git LFS pointers, and files that a pulled .meshignore has stopped ignoring.
         replace_unpulled: Replace files that a partial copy has not pulled.
         node: An open node, or its folder. The default is $MESHNODE_DIR, the node that the path last
             used, an existing ./meshnode-data, or ~/meshnode-data.
@@ -158,10 +187,11 @@ def push(path: LocalPath, *, to: LocalPath | None = None, tag: str | None = None
             meanwhile: first call pull(path, at="main", merge=True).
         Timeout: This is a clone, and no other machine holds the version yet. The pin is unchanged.
     """
-    return _call("push", path, node, tag=tag, message=message, only=only, force=force,
-                 detach=detach, copy_links=copy_links, approve=approve,
-                 replace_unpulled=replace_unpulled, peers=peers, to=to, storage=storage,
-                 offline=offline, timeout=timeout, progress=progress)[0]
+    reports = _call("push", path, node, tag=tag, message=message, only=only, force=force,
+                    detach=detach, copy_links=copy_links, approve=approve,
+                    replace_unpulled=replace_unpulled, peers=peers, to=to, storage=storage,
+                    offline=offline, timeout=timeout, progress=progress)
+    return reports if path is None else reports[0]
 
 
 @overload
@@ -185,8 +215,8 @@ def pull(path: LocalPath | None = None, *, at: str | None = None,
     """Make a path equal to its pinned version.
 
     Args:
-        path: The path or its pin. Without it, all pins in and below the working directory are
-            pulled, and the result is a list.
+        path: The path or its pin. Without it, all pins of the Git work tree are pulled, or outside
+            one those in and below the working directory, and the result is a list.
         at: The version to get and to pin: an id, a tag, or "main" for the latest.
         only: Get only the files that match these patterns. Later pulls do so too, until "**".
         no_files: Get no files, now and in later pulls. A push then adds the files that you create.
@@ -216,10 +246,20 @@ def clone(ticket: str, path: LocalPath | None = None, *, at: str | None = None,
                  no_files=no_files, progress=progress)[0]
 
 
-def status(path: LocalPath, *, node: Node | LocalPath | None = None,
-           progress: Reporter = False) -> PathReport:
-    """List, in `files`, the changes since the last push or pull. No peer is contacted."""
-    return _call("status", path, node, progress=progress)[0]
+@overload
+def status(path: LocalPath, *, node: Node | LocalPath | None = ...,
+           progress: Reporter = ...) -> PathReport: ...
+@overload
+def status(path: None = ..., *, node: Node | LocalPath | None = ...,
+           progress: Reporter = ...) -> list[PathReport]: ...
+def status(path: LocalPath | None = None, *, node: Node | LocalPath | None = None,
+           progress: Reporter = False) -> PathReport | list[PathReport]:
+    """List, in `files`, the changes since the last push or pull. No peer is contacted.
+
+    Without a path, the result is a list for all pins, as in pull().
+    """
+    reports = _call("status", path, node, progress=progress)
+    return reports if path is None else reports[0]
 
 
 def log(path: LocalPath, *, key: str | None = None, node: Node | LocalPath | None = None,

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import io
 import math
 import os
 import threading
@@ -26,16 +25,16 @@ from ._erasure import Erased
 from ._errors import (Forgotten, Forked, Invalid, Limit, NotFound, ReadOnly, WrongState,
                       WrongType)
 from ._file_batch import VALUE_BYTES_MAX, Batch, Path, Source, key_fits
-from ._file_io import SpooledFile
 from ._file_listing import Folder, name_of
 from ._file_parts import PARTS_PREFIX
 from ._fs_ahead import PlansReads
 from ._fs_joining import JoinsTransactions, note_change
 from ._fs_reader import _Reader
+from ._fs_versions import TABLE, Version, Versions
+from ._fs_writer import _Writer
 from ._local_files import open_local
 from ._node import Node, Snapshot, Space, Table
-from ._progress import Meter
-from ._pushed_files import MAIN, READ_ONLY, is_pushed
+from ._pushed_files import READ_ONLY, is_pushed
 from ._user_paths import expanded
 
 _NAME_BYTES_MAX = 64
@@ -90,52 +89,6 @@ def _tagged(table: Table) -> Iterator[Table]:
         if not tag.of and not tag.clash:
             with contextlib.suppress(Forgotten, NotFound), table.space.at(tag.name) as snapshot:
                 yield snapshot[table.name]
-
-
-class _Writer(SpooledFile):
-    """A writable file that is buffered locally, and stored atomically when it is closed."""
-
-    def __init__(self, fs: MeshFileSystem, path: Path, mode: str, offset: int,
-                 autocommit: bool) -> None:
-        """`offset` is the size of the file that is appended to. The buffer has a hole there."""
-        super().__init__(fs._real_folder(), mode)
-        self.fs, self.path = fs, name_of(path)
-        self._path, self._offset, self._autocommit = path, offset, autocommit
-        self._pending = None if autocommit else fs._pending()
-        self.seek(self.truncate(offset))
-
-    def truncate(self, size: int | None = None) -> int:
-        if (self.tell() if size is None else size) < self._offset:
-            raise io.UnsupportedOperation("the file is open for appending: open it with 'wb'")
-        return super().truncate(size)
-
-    def _read(self, start: int, end: int) -> bytes:
-        return self._spool.read(self._offset + start, self._offset + end)
-
-    def getvalue(self) -> bytes:
-        return self._read(0, self.size - self._offset)
-
-    def commit(self) -> None:
-        """Store the file, or add it to the transaction in which it was opened."""
-        if not self._spool.closed:
-            with contextlib.closing(self._spool):
-                source = Source(self.size - self._offset, self._read)
-                if source.size > VALUE_BYTES_MAX and self.mode != "ab":
-                    space = self.fs._space(self._path.space)
-                    source = _file_batch.of_content(space, self._spool.store(space, Meter(), None))
-                    source = source._replace(added_to=space)
-                self.fs._change([(self._path, self.mode[0], source)], self._pending)
-        super().close()
-
-    def close(self) -> None:
-        """Close the file. With autocommit=False outside a transaction, commit() stores it."""
-        if self._may_be_failing():
-            return
-        try:
-            if self._autocommit or self._pending is not None:
-                self.commit()
-        finally:
-            super().close()
 
 
 class _FileTransaction(Transaction):
@@ -202,16 +155,19 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
     """Exposes spaces and tables as folders, and contents, bytes and str values as files.
 
     "lab@v7" is the space "lab" at the tag or alias "v7". Reads fetch only the ranges they need.
-    A pushed path is read-only, and its default version is "main".
+    A pushed path is read-only. Its default version is the one that the Git work tree pins, or else
+    "main".
 
     Create a space with mkdir() or through the node. A table is created with its first file. If
     another process has the node open for writing, the file system writes through that process.
 
     Args:
-        node: The node's folder.
+        node: The node's folder. Without it, pushed paths are read as pull() would, for example
+            with $MESHNODE_KEY.
         read_only: Open for reading only.
         network: Pass False to stay offline.
         timeout: The longest wait for peers in one read. The default is 30 s without progress.
+        at: The version of pushed paths whose URL names none, such as "origin/cleanup".
         **options: Further arguments for meshsync.open().
     """
 
@@ -219,18 +175,17 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
     root_marker = ""
     transaction_type = _FileTransaction
     _location: os.PathLike[str] | None = None
+    _inherited: dict[str, str] = {}  # Only unpickling replaces it.  # noqa: RUF012
 
     def __init__(self, node: str | os.PathLike[str] | None = None, read_only: bool = False,
-                 network: bool = DEFAULT, timeout: float | None = None, **options: Any) -> None:
+                 network: bool = DEFAULT, timeout: float | None = None, *,
+                 at: str | None = None, **options: Any) -> None:
         super().__init__(**options)
-        if node is None:
-            raise Invalid('no node given: pass its folder, as in fsspec.open(url, node="~/mesh") '
-                          'or storage_options={"node": "~/mesh"}, or set FSSPEC_MESHSYNC_NODE')
         if "secret" in options:
             raise Invalid("libraries pickle and log storage options, so they cannot hold the "
                           "secret: pass secret_file or secret_command, or first call "
                           "meshsync.open(secret=...)")
-        self._folder = os.fspath(node)
+        self._given = None if node is None else os.fspath(node)
         self._timeout = None if timeout is None else _arguments.timeout("timeout", timeout)
         self._read_only = flag("read_only", read_only)
         self._settings = {name: value for name, value in options.items()
@@ -238,6 +193,12 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
         _unused({name: value for name, value in options.items() if name not in self._settings})
         if network is not DEFAULT:
             self._settings["network"] = flag("network", network)
+        if node is None and (unusable := sorted(self._settings.keys() - {"network", "peers"})):
+            raise Invalid(f"{unusable[0]} needs a node: pass its folder as node=")
+        if not isinstance(at, str | None):
+            raise TypeError(f"at must be a str, not {type(at).__name__}")
+        self._versions = Versions(at, timeout=self._timeout, offline=network is False,
+                                  peers=options.get("peers", ()) if node is None else ())
         if not self._read_only and "mode" not in self._settings:
             self._settings.setdefault("client", "auto")
         self._node: Node | None = None
@@ -245,8 +206,14 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
         self._made: Path | None = None
 
     def __reduce__(self) -> tuple[Any, ...]:
-        # Unpickling the location gives a worker process the key.
-        return *super().__reduce__(), {"_location": _open.location_of(self._real_folder())}
+        state: dict[str, Any] = {"_inherited": self._inherited | self._versions.pinned()}
+        if self._given is not None:  # Unpickling the location gives a worker process the key.
+            state["_location"] = _open.location_of(self._real_folder())
+        return *super().__reduce__(), state
+
+    def invalidate_cache(self, path: str | None = None) -> None:
+        """Look for pins again, and ask other machines again what the names of versions mean."""
+        self._versions.clear(None if path is None else self._path(path).space.partition("@")[0])
 
     def start_transaction(self) -> Any:
         """Start a transaction that end_transaction() commits."""
@@ -262,8 +229,18 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
 
     # Path resolution.
 
+    @property
+    def _folder(self) -> str:
+        if self._given is None:
+            raise Invalid('no node given: pass its folder, as in fsspec.open(url, node="~/mesh") '
+                          'or storage_options={"node": "~/mesh"}, or set FSSPEC_MESHSYNC_NODE')
+        return self._given
+
     def _real_folder(self) -> str:
         return os.path.realpath(expanded(self._folder))
+
+    def _joined(self) -> Any:
+        return None if self._given is None else super()._joined()
 
     def _has_node(self) -> bool:
         """Return False if opening the folder would create a node, which only mkdir() may do."""
@@ -285,15 +262,20 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
 
     def _split(self, name: str) -> tuple[str, str | None]:
         """Split "space@tag". The name of a space may itself contain "@"."""
-        spaces = self._opened().spaces() if "@" in name and self._has_node() else []
+        spaces = ([name.partition("@")[0]] if self._given is None
+                  else self._opened().spaces() if "@" in name and self._has_node() else [])
         space = max((one for one in spaces if f"{name}@".startswith(f"{one}@")), key=len,
                     default=name)
         return space, None if space == name else name[len(space) + 1:]
 
-    def _snapshot(self, name: str) -> Snapshot:
-        space, tag = self._space(name), self._split(name)[1]
-        tag = MAIN if tag is None and is_pushed(space) else tag
+    def _snapshot(self, name: str) -> Snapshot | Version:
+        own, tag = self._split(name)
+        if self._given is None:
+            return self._versions.open(own, tag, self._inherited)
+        space = self._space(name)
         try:
+            if is_pushed(space):
+                return self._versions.snapshot(self._opened(), own, tag, self._inherited)
             return space._unnamed_snapshot() if tag is None else space.at(tag)
         except (NotFound, Invalid) as error:
             raise _missing(Path(name, "", ""), str(error)) from None
@@ -315,7 +297,7 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
         return Path(space, table, key)
 
     @contextlib.contextmanager
-    def _consistently(self) -> Iterator[dict[str, tuple[float, Snapshot]]]:
+    def _consistently(self) -> Iterator[dict[str, tuple[float, Snapshot | Version]]]:
         """Make the reads of this thread share a snapshot, so that they see whole transactions."""
         snapshots = getattr(self._thread, "snapshots", None)
         if snapshots is not None:
@@ -330,16 +312,21 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
                 snapshot.close()
 
     @contextlib.contextmanager
-    def _reading(self, path: Path) -> Iterator[Folder]:
+    def _reading(self, path: Path) -> Iterator[Folder | Version]:
         """Yield the table of a path. Raises FileNotFoundError if there is none."""
         self._made = None
         with self._consistently() as snapshots:
             if time.monotonic() > snapshots.get(path.space, (-math.inf,))[0]:
                 snapshots[path.space] = (time.monotonic() + _SNAPSHOT_S_MAX,
                                          self._snapshot(path.space))
-            pending = self._pending()
+            snapshot, pending = snapshots[path.space][1], self._pending()
+            if isinstance(snapshot, Version):
+                if path.table != TABLE:
+                    raise _missing(path, f'the files of a pushed path are below "{TABLE}"')
+                yield snapshot
+                return
             try:
-                table = snapshots[path.space][1][path.table]
+                table = snapshot[path.table]
             except (NotFound, Invalid):
                 if pending is None or path._replace(key="") not in pending.tables:
                     raise _missing(path) from None
@@ -359,7 +346,7 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
         finally:
             self._thread.is_literal = before
 
-    def _real(self, folder: Folder, path: Path) -> Path:
+    def _real(self, folder: Folder | Version, path: Path) -> Path:
         return path if getattr(self._thread, "is_literal", False) else folder.real(path)
 
     @contextlib.contextmanager
@@ -425,6 +412,8 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
         if not at.space:
             spaces = self._opened().spaces() if self._has_node() else []
             found = [_folder(Path(name, "", "")) for name in spaces]
+        elif not at.table and self._given is None:
+            found = [self.info(name_of(at._replace(table=TABLE)))]
         elif not at.table:
             self.info(path)
             pending = self._pending()
@@ -518,8 +507,8 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
     def ukey(self, path: str) -> str:
         """Return a hash of a file's bytes. For a content this is its ID, and fetches nothing."""
         with self._content(self._path(path)) as content:
-            if content.content is not None:
-                return content.content.id
+            if content.id:
+                return content.id
             found = hashlib.sha256()
             for data in content.chunks():
                 found.update(data)
@@ -768,8 +757,8 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
                 raise IsADirectoryError(EISDIR, "is a folder: erase each of its files", str(at))
         if not at.key or not key_fits(at.stored_key):
             raise _missing(at)
-        with self._reading(at):
-            space = self._space(at.space)
+        with self._reading(at) as folder:  # A pin may have led to another space of the node.
+            space = self._space(at.space if folder.table is None else folder.table.space.name)
         table = space.table(at.table)
         parts = _file_parts.ever(table, _tagged(table), at.stored_key)
         if parts is None:

@@ -101,7 +101,7 @@ def test_files_say_what_is_wrong(files, space):
         with pytest.raises(error):
             files.open(path, mode)
     with pytest.raises(ms.Invalid, match="no node given"):
-        type(files)()
+        type(files)().pipe("lab/t/x", b"")
 
 
 @pytest.mark.optional

@@ -170,13 +170,15 @@ def test_files_follow_main(node, exchange):
 
 
 @pytest.mark.optional
-def test_fsspec_follows_main(node):
+def test_fsspec_follows_the_pin_or_else_main(node):
     pytest.importorskip("fsspec")
     from meshsync.fs import MeshFileSystem
     push(FIRST, node=node, tag="v1")
     push(SECOND, node=node)
     push({"a": b"branch"}, node=node, detach=True)
     fs = MeshFileSystem(node.path, network=False)
+    assert fs.cat("d/files/a") == b"branch"
+    os.remove("d.mesh")
     assert fs.cat(fs.find("d/files")) == {f"d/files/{name}": data for name, data in SECOND.items()}
     assert fs.open("d/files/val/b").read() == SECOND["val/b"]
     assert fs.cat("d@v1/files/a") == b"1"

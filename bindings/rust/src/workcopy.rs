@@ -394,9 +394,19 @@ pub fn pull(path: impl AsRef<Path>, options: Options<'_>) -> Result<Report, Fail
     Ok(run!(options, meshsync_workcopy_pull(path.as_ptr()))?.remove(0))
 }
 
-/// Pulls all pins in and below the working directory.
+/// Pulls all pins of the Git work tree, or outside one those in and below the working directory.
 pub fn pull_all(options: Options<'_>) -> Result<Vec<Report>, Failure> {
     run!(options, meshsync_workcopy_pull(ptr::null()))
+}
+
+/// Pushes those paths of [`pull_all`] that are here.
+pub fn push_all(options: Options<'_>) -> Result<Vec<Report>, Failure> {
+    run!(options, meshsync_workcopy_push(ptr::null()))
+}
+
+/// Calls [`status`] for the paths of [`pull_all`].
+pub fn status_all(options: Options<'_>) -> Result<Vec<Report>, Failure> {
+    run!(options, meshsync_workcopy_status(ptr::null()))
 }
 
 /// Joins a pushed path, and pulls `main` or [`Options::at`]. By default, the path keeps its name.

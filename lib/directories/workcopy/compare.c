@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Compares versions with each other and with the working copy: status and diff. */
+#include "workcopy/all_pins.h"
 #include "workcopy/differences.h"
 #include "workcopy/edits.h"
 #include "workcopy/git_name.h"
@@ -176,12 +177,17 @@ static meshsync_status compare_run(struct msy_wc_call *call, const void *argumen
     return status;
 }
 
+static meshsync_status compare_status(struct msy_wc_call *call, const void *path)
+{
+    return compare_run(call, &(struct compare_request){.subject.path = path, .is_status = true});
+}
+
 meshsync_status meshsync_workcopy_status(const char *path, const meshsync_workcopy_options *options,
                                          meshsync_workcopy_report **report, meshsync_error *error)
 {
-    static const struct msy_wc_command command = {"status", 0, compare_run};
-    const struct compare_request request = {.subject.path = path, .is_status = true};
-    return msy_wc_run(&command, &request, options, report, error);
+    static const struct msy_wc_command command = {"status", 0, compare_status};
+    return path != NULL ? msy_wc_run(&command, path, options, report, error)
+                        : msy_wc_run_all(&command, false, options, report, error);
 }
 
 static const struct msy_wc_command compare_diff = {

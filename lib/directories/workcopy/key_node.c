@@ -17,8 +17,6 @@
 #include "storage/key_folder.h"
 #include "system/clock.h"
 
-#define KEY_SEPARATORS " \t\r\n,"
-
 enum {
     KEY_SLICE_MS = 100,
     KEY_CHECK_MS = 500, /* Hundreds of waiting jobs may share the processors of their server. */
@@ -47,7 +45,7 @@ struct key_sources {
 const char *msy_key_text(const char *given)
 {
     const char *text = given != NULL ? given : getenv("MESHNODE_KEY");
-    return text != NULL && text[strspn(text, KEY_SEPARATORS)] != '\0' ? text : NULL;
+    return text != NULL && text[strspn(text, MSY_KEY_SEPARATORS)] != '\0' ? text : NULL;
 }
 
 /* Checks all keys, and decodes the one with this index among those for the space. */
@@ -56,11 +54,11 @@ static meshsync_status key_choose(const struct msy_key_request *request, uint32_
 {
     const char *chosen = NULL;
     uint32_t count = 0, matches = 0;
-    for (const char *at = request->keys; *(at += strspn(at, KEY_SEPARATORS)) != '\0';
-         at += strcspn(at, KEY_SEPARATORS)) {
+    for (const char *at = request->keys; *(at += strspn(at, MSY_KEY_SEPARATORS)) != '\0';
+         at += strcspn(at, MSY_KEY_SEPARATORS)) {
         meshsync_error cause;
         count++;
-        if (msy_read_key_decode(at, strcspn(at, KEY_SEPARATORS), &own->key, &cause) !=
+        if (msy_read_key_decode(at, strcspn(at, MSY_KEY_SEPARATORS), &own->key, &cause) !=
             MESHSYNC_OK) {
             return msy_fail(error, cause.status, "read key %u%s is invalid: %s", (unsigned)count,
                             request->keys == msy_key_text(NULL) ? " in MESHNODE_KEY" : "",
@@ -77,7 +75,7 @@ static meshsync_status key_choose(const struct msy_key_request *request, uint32_
                         (unsigned)count);
     }
     return chosen != NULL
-               ? msy_read_key_decode(chosen, strcspn(chosen, KEY_SEPARATORS), &own->key, error)
+               ? msy_read_key_decode(chosen, strcspn(chosen, MSY_KEY_SEPARATORS), &own->key, error)
                : msy_fail(error, MESHSYNC_E_NOT_FOUND,
                           "no read key is for '%s'; each path has its own, so list them all in "
                           "MESHNODE_KEY, separated by spaces",

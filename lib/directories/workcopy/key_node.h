@@ -7,6 +7,8 @@
 
 #include <meshsync/node.h>
 
+#define MSY_KEY_SEPARATORS " \t\r\n,"
+
 enum { MSY_WC_MOVES_MAX = 4 }; /* The storages that one call follows from one to the next. */
 
 struct msy_key_request {

@@ -9,6 +9,8 @@
 
 #include "fs/kernel.h"
 #include "fs/tree.h"
+#include "node/git_ignore.h"
+#include "workcopy/all_pins.h"
 #include "workcopy/pin.h"
 #include "workcopy/project.h"
 
@@ -117,4 +119,19 @@ meshsync_status msy_wc_lookup_here(bool or_in_project, struct msy_wc_lookup *fou
     }
     msy_free(&alloc, search.found, sizeof *search.found);
     return search.status;
+}
+
+bool msy_wc_work_tree_has_pins(void)
+{
+    struct msy_alloc alloc;
+    struct msy_buf pins;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&pins, &alloc, MSY_WC_PINS_BYTES_MAX);
+    char *here = msy_new(&alloc, PATH_MAX);
+    /* The command reports a search that fails. */
+    const bool has = here != NULL && getcwd(here, PATH_MAX) != NULL && msy_git_is_around(here) &&
+                     (msy_wc_find_pins(false, &pins, NULL) != MESHSYNC_OK || pins.len > 0);
+    msy_free(&alloc, here, PATH_MAX);
+    msy_buf_fini(&pins);
+    return has;
 }

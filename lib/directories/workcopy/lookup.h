@@ -22,5 +22,7 @@ meshsync_status msy_wc_lookup(const char *path, const char *given, struct msy_wc
  * use several nodes. */
 meshsync_status msy_wc_lookup_here(bool or_in_project, struct msy_wc_lookup *found,
                                    meshsync_error *error);
+/* True if the current directory is in a Git work tree that has a pin. */
+bool msy_wc_work_tree_has_pins(void);
 
 #endif

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "system/clock.h"
+#include "workcopy/all_pins.h"
 #include "workcopy/git_name.h"
 #include "workcopy/project.h"
 #include "workcopy/remote.h"
@@ -13,7 +14,6 @@
 #include "workcopy/summary.h"
 #include "workcopy/update.h"
 
-enum { PULL_PINS_BYTES_MAX = 16 << 20 }; /* The paths of about 100,000 pins. */
 enum { PULL_RETRY_MS = 50 };
 
 struct pull {
@@ -395,52 +395,10 @@ static meshsync_status pull_path(struct msy_wc_call *call, const void *path)
     return status == MESHSYNC_OK ? msy_wc_pull_to(call, &manifest, at) : status;
 }
 
-static meshsync_status pull_find_pins(struct msy_wc_call *call, const void *arguments)
-{
-    struct msy_buf *paths = *(struct msy_buf *const *)arguments;
-    const meshsync_status status = msy_wc_pin_find_all(".", paths, call->error);
-    if (status == MESHSYNC_OK && paths->len == 0) {
-        return msy_fail(call->error, MESHSYNC_E_NOT_FOUND,
-                        "there is no pin (PATH.mesh) in or below this directory; name the path, or "
-                        "clone a ticket");
-    }
-    return status;
-}
-
 meshsync_status meshsync_workcopy_pull(const char *path, const meshsync_workcopy_options *options,
                                        meshsync_workcopy_report **report, meshsync_error *error)
 {
-    static const struct msy_wc_command one = {"pull", MSY_WC_PULL_TAKES, pull_path},
-                                       find = {"pull", MSY_WC_PULL_TAKES, pull_find_pins};
-    if (path != NULL) {
-        return msy_wc_run(&one, path, options, report, error);
-    }
-    meshsync_workcopy_report *first = NULL, *last = NULL;
-    struct msy_alloc alloc;
-    struct msy_buf paths;
-    msy_alloc_init(&alloc, NULL, NULL, 0);
-    msy_buf_init(&paths, &alloc, PULL_PINS_BYTES_MAX);
-    meshsync_status status = msy_wc_run(&find, &(struct msy_buf *){&paths}, options, &first, error);
-    for (size_t at = status == MESHSYNC_OK ? 0 : paths.len; at < paths.len;) {
-        meshsync_workcopy_report *next = NULL;
-        path = (const char *)paths.data + at;
-        const meshsync_status own =
-            msy_wc_run(&one, path, options, &next, status == MESHSYNC_OK ? error : NULL);
-        status = status == MESHSYNC_OK ? own : status;
-        if (last == NULL) {
-            meshsync_workcopy_report_free(first);
-            first = next;
-        } else {
-            last->next = next;
-        }
-        last = next;
-        at = next == NULL || own == MESHSYNC_E_CANCELLED ? paths.len : at + strlen(path) + 1;
-    }
-    msy_buf_fini(&paths);
-    if (report != NULL) {
-        *report = first;
-    } else {
-        meshsync_workcopy_report_free(first);
-    }
-    return status;
+    static const struct msy_wc_command command = {"pull", MSY_WC_PULL_TAKES, pull_path};
+    return path != NULL ? msy_wc_run(&command, path, options, report, error)
+                        : msy_wc_run_all(&command, false, options, report, error);
 }

@@ -18,6 +18,7 @@
 #include "node/cold_record.h"
 #include "node/node.h"
 #include "secure/crypto.h"
+#include "workcopy/all_pins.h"
 #include "workcopy/manifest.h"
 #include "workcopy/merge.h"
 #include "workcopy/new_space.h"
@@ -741,5 +742,6 @@ meshsync_status meshsync_workcopy_push(const char *path, const meshsync_workcopy
             MESHSYNC_WORKCOPY_DETACH | MESHSYNC_WORKCOPY_COPY_LINKS | MESHSYNC_WORKCOPY_APPROVE |
             MESHSYNC_WORKCOPY_REPLACE_UNPULLED,
         push_run};
-    return msy_wc_run(&command, path, options, report, error);
+    return path != NULL ? msy_wc_run(&command, path, options, report, error)
+                        : msy_wc_run_all(&command, true, options, report, error);
 }

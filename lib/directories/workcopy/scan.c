@@ -16,6 +16,7 @@
 #include "secure/crypto.h"
 #include "storage/packs.h"
 #include "system/file_writers.h"
+#include "workcopy/lfs_pointer.h"
 
 enum { SCAN_DEPTH_MAX = 200 }; /* Each level holds a descriptor. */
 /* More may not stay in the page cache between the search and the reading. */
@@ -202,6 +203,9 @@ meshsync_status msy_wc_scan_read(struct msy_wc_call *call, const struct msy_wc_s
     meshsync_status status = sink != MSY_WC_NOWHERE && !scan->is_searched
                                  ? scan_search(call, scan, file, entry->path)
                                  : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && sink != MSY_WC_NOWHERE) {
+        status = msy_wc_refuse_lfs_pointer(call, file, entry);
+    }
     /* Further writes through a memory map may leave the file's times unchanged. */
     const bool is_open = msy_file_has_writers(file, false);
     /* The stamp also shows that no link has led to another file. */

@@ -402,7 +402,25 @@ static meshsync_status session_check(const struct msy_wc_command *command,
                : msy_fail(error, MESHSYNC_E_RESOURCE, "libsodium cannot be initialized");
 }
 
-static void session_close(struct msy_wc_call *call)
+meshsync_status msy_wc_read_options(const struct msy_wc_command *command,
+                                    const meshsync_workcopy_options *options,
+                                    meshsync_workcopy_options *full, meshsync_error *error)
+{
+    const meshsync_status status =
+        options != NULL ? msy_check_read_sized(options, full, sizeof *full, "options", error)
+                        : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? session_check(command, full, error) : status;
+}
+
+void msy_wc_begin(struct msy_wc_call *call)
+{
+    call->shown = "the path";
+    call->assertions = msy_assert_failures();
+    call->pin_error.status = MESHSYNC_E_NOT_FOUND;
+    call->place.parent_fd = call->record.dir_fd = call->record.lock_fd = call->turn_fd = -1;
+}
+
+void msy_wc_describe(struct msy_wc_call *call)
 {
     meshsync_workcopy_report *report = call->report;
     const char *space = call->space != NULL ? meshsync_space_name(call->space) : NULL;
@@ -410,13 +428,26 @@ static void session_close(struct msy_wc_call *call)
     report->directory = msy_wc_report_text(call, call->node != NULL ? call->directory : "");
     report->version = msy_wc_report_text(call, call->record.state.base.name);
     report->pinned = msy_wc_report_text(call, call->pin.version.name);
-    msy_key_node_close(&call->key);
+}
+
+void msy_wc_release_node(struct msy_wc_call *call)
+{
     if (call->owns_node) {
         (void)meshsync_node_close(call->node);
+        call->node = NULL;
+        call->space = NULL;
+        call->owns_node = call->has_connected = call->has_addresses = call->is_online = false;
     }
     if (call->turn_fd >= 0) {
         msy_fs_close_locked(call->turn_fd);
+        call->turn_fd = -1;
     }
+}
+
+void msy_wc_end(struct msy_wc_call *call)
+{
+    msy_key_node_close(&call->key);
+    msy_wc_release_node(call);
     msy_wc_record_close(&call->record);
     msy_wc_place_close(&call->place);
 }
@@ -425,10 +456,7 @@ static meshsync_status session_run(struct msy_wc_call *call, const struct msy_wc
                                    const void *arguments)
 {
     call->error = &call->report->error;
-    call->shown = "the path";
-    call->assertions = msy_assert_failures();
-    call->pin_error.status = MESHSYNC_E_NOT_FOUND;
-    call->place.parent_fd = call->record.dir_fd = call->record.lock_fd = call->turn_fd = -1;
+    msy_wc_begin(call);
     msy_wc_phase(call, MESHSYNC_WORKCOPY_CONNECTING);
     meshsync_status status = command->run(call, arguments);
     if (status == MESHSYNC_OK) {
@@ -438,7 +466,8 @@ static meshsync_status session_run(struct msy_wc_call *call, const struct msy_wc
         msy_wc_remember_path(call);
     }
     msy_wc_storage_close(call, status);
-    session_close(call);
+    msy_wc_describe(call);
+    msy_wc_end(call);
     status = status == MESHSYNC_OK ? msy_wc_report_status(call->report) : status;
     if (status == MESHSYNC_OK) {
         msy_error_clear(call->error);
@@ -458,10 +487,7 @@ meshsync_status msy_wc_run(const struct msy_wc_command *command, const void *arg
     if (report != NULL) {
         *report = NULL;
     }
-    meshsync_status status =
-        options != NULL ? msy_check_read_sized(options, &full, sizeof full, "options", error)
-                        : MESHSYNC_OK;
-    status = status == MESHSYNC_OK ? session_check(command, &full, error) : status;
+    meshsync_status status = msy_wc_read_options(command, options, &full, error);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -84,6 +84,18 @@ meshsync_status msy_wc_run(const struct msy_wc_command *command, const void *arg
                            const meshsync_workcopy_options *options,
                            meshsync_workcopy_report **report, meshsync_error *error);
 
+/* The steps of msy_wc_run(), for a call that outlasts one function. `full` has only its size. */
+meshsync_status msy_wc_read_options(const struct msy_wc_command *command,
+                                    const meshsync_workcopy_options *options,
+                                    meshsync_workcopy_options *full, meshsync_error *error);
+void msy_wc_begin(struct msy_wc_call *call);
+/* Sets the members of the report that msy_wc_run() takes from the call. */
+void msy_wc_describe(struct msy_wc_call *call);
+/* Closes a node that the call has opened, unless it is that of a read key. Close the storage
+ * first. */
+void msy_wc_release_node(struct msy_wc_call *call);
+void msy_wc_end(struct msy_wc_call *call);
+
 /* Opens the place and the record, and reads the pin. A writer waits for the record's lock, but
  * gets E_BUSY if it has opened the node, for which the lock's holder may be waiting. */
 meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, bool writes);

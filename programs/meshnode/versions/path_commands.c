@@ -13,29 +13,11 @@
 #include "commit.h"
 #include "daemon/node_options.h"
 #include "durations.h"
-#include "files/progress.h"
 #include "fs/fs.h"
-#include "home_paths.h"
 #include "secret/unlock.h"
-#include "versions/report.h"
+#include "versions/path_call.h"
 #include "versions/versions.h"
 #include "workcopy/report.h"
-
-struct path_call {
-    struct cli_context *ctx;
-    const char *path; /* NULL if the user gave none. */
-    meshsync_workcopy_options options;
-    meshsync_options node_options;
-    meshsync_log_fn log; /* That of all commands. */
-    meshsync_workcopy_report *report;
-    meshsync_error error;
-    struct progress progress;
-    uint64_t phase;
-    char action[96];
-    const char *only[CLI_GIVEN_MAX];
-    const char *peers[CLI_GIVEN_MAX];
-    struct home_buffer expanded, to, storage;
-};
 
 static const struct {
     enum cli_option option;
@@ -59,7 +41,7 @@ static void path_on_signal(int number)
     atomic_store(&path_signal, number);
 }
 
-static int32_t path_is_signalled(void *user)
+int32_t path_is_signalled(void *user)
 {
     (void)user;
     return atomic_load(&path_signal) != 0;
@@ -118,7 +100,7 @@ static const char *path_expand(const char *path, struct home_buffer *buffer)
     return path != NULL ? home_path(path, buffer) : NULL;
 }
 
-static int path_begin(struct path_call *call, struct cli_context *ctx, const char *path)
+int path_begin(struct path_call *call, struct cli_context *ctx, const char *path)
 {
     static struct home_buffer addresses[CLI_GIVEN_MAX];
     const struct cli_args *args = &ctx->args;
@@ -188,8 +170,23 @@ static void path_show_recovery_key(struct cli_context *ctx, const char *file)
     msy_fs_close(fd);
 }
 
-/* Prints and frees the reports. */
-static int path_end(struct path_call *call, enum path_report_kind kind, meshsync_status status)
+static void path_audit(struct cli_context *ctx, enum path_report_kind kind,
+                       const meshsync_workcopy_report *report)
+{
+    const char *dir = ctx->dir;
+    for (; report != NULL; report = report->next) {
+        if ((ctx->command->flags & CLI_WRITES) != 0 && report->directory[0] != '\0' &&
+            (report->created != 0 ||
+             (report->error.status == MESHSYNC_OK && kind != PATH_REPORT_PUSH)) &&
+            !cli_given(&ctx->args, CLI_OPT_DRY_RUN)) {
+            ctx->dir = report->directory;
+            cli_audit_change(ctx, report->space);
+        }
+    }
+    ctx->dir = dir;
+}
+
+int path_end(struct path_call *call, enum path_report_kind kind, meshsync_status status)
 {
     struct cli_context *ctx = call->ctx;
     const meshsync_workcopy_report *report = call->report;
@@ -204,6 +201,7 @@ static int path_end(struct path_call *call, enum path_report_kind kind, meshsync
     }
     const bool is_incomplete = /* The version is pushed, and only others are at fault. */
         kind == PATH_REPORT_PUSH && status == MESHSYNC_E_STATE && report != NULL &&
+        report->next == NULL &&
         meshsync_error_reason(&call->error) == MESHSYNC_REASON_SYNC_INCOMPLETE;
     if (is_incomplete && !ctx->json) {
         (void)path_report_print(ctx, kind, report);
@@ -226,15 +224,7 @@ static int path_end(struct path_call *call, enum path_report_kind kind, meshsync
     if (key_file != NULL) {
         path_show_recovery_key(ctx, key_file);
     }
-    report = call->report;
-    if (report != NULL && (ctx->command->flags & CLI_WRITES) != 0 && report->directory[0] != '\0' &&
-        (report->created != 0 || (status == MESHSYNC_OK && kind != PATH_REPORT_PUSH)) &&
-        !cli_given(&ctx->args, CLI_OPT_DRY_RUN)) {
-        const char *dir = ctx->dir;
-        ctx->dir = report->directory;
-        cli_audit_change(ctx, report->space);
-        ctx->dir = dir;
-    }
+    path_audit(ctx, kind, call->report);
     meshsync_workcopy_report_free(call->report);
     if (atomic_load(&path_signal) != 0) { /* A shell ends its loop only if the signal ends us. */
         (void)raise(atomic_load(&path_signal));
@@ -256,15 +246,27 @@ static int path_run(struct cli_context *ctx, const char *path, path_function fun
                           function(call.path, &call.options, &call.report, &call.error));
 }
 
+/* Without a path, the library takes all pins. A failure does not stop the other paths. */
+static int path_run_each(struct cli_context *ctx, int argc, char **argv, path_function function,
+                         enum path_report_kind kind)
+{
+    int code = argc == 0 ? path_run(ctx, NULL, function, kind) : CLI_EXIT_DONE;
+    for (int i = 0; i < argc; i++) {
+        versions_choose_node(ctx, argv[i]);
+        const int own = path_run(ctx, argv[i], function, kind);
+        code = code == CLI_EXIT_DONE ? own : code;
+    }
+    return code;
+}
+
 int cmd_push(struct cli_context *ctx, int argc, char **argv)
 {
-    (void)argc;
-    return path_run(ctx, argv[0], meshsync_workcopy_push, PATH_REPORT_PUSH);
+    return path_run_each(ctx, argc, argv, meshsync_workcopy_push, PATH_REPORT_PUSH);
 }
 
 int cmd_pull(struct cli_context *ctx, int argc, char **argv)
 {
-    return path_run(ctx, argc > 0 ? argv[0] : NULL, meshsync_workcopy_pull, PATH_REPORT_PULL);
+    return path_run_each(ctx, argc, argv, meshsync_workcopy_pull, PATH_REPORT_PULL);
 }
 
 int cmd_log(struct cli_context *ctx, int argc, char **argv)
@@ -275,8 +277,7 @@ int cmd_log(struct cli_context *ctx, int argc, char **argv)
 
 int cmd_path_status(struct cli_context *ctx, int argc, char **argv)
 {
-    (void)argc;
-    return path_run(ctx, argv[0], meshsync_workcopy_status, PATH_REPORT_STATUS);
+    return path_run_each(ctx, argc, argv, meshsync_workcopy_status, PATH_REPORT_STATUS);
 }
 
 int cmd_path_diff(struct cli_context *ctx, int argc, char **argv)

@@ -155,7 +155,7 @@ static bool report_json(struct cli_context *ctx, enum path_report_kind kind,
 {
     char note[REPORT_LINE_BYTES];
     bool good = true;
-    if (kind != PATH_REPORT_LOG && kind != PATH_REPORT_DIFF) {
+    if (kind != PATH_REPORT_LOG && kind != PATH_REPORT_DIFF && kind != PATH_REPORT_READ) {
         return report_summary_json(ctx, report);
     }
     for (size_t i = 0; good && kind == PATH_REPORT_LOG && i < report->versions_count; i++) {
@@ -312,6 +312,7 @@ int path_report_print(struct cli_context *ctx, enum path_report_kind kind,
     case PATH_REPORT_LOG: path_report_versions(ctx, IO_OUT, report); break;
     case PATH_REPORT_DIFF: report_files(ctx, report); break;
     case PATH_REPORT_PRUNE: report_pruned(ctx, report); break;
+    case PATH_REPORT_READ: break;
     }
     report_notes(ctx, report);
     if (kind == PATH_REPORT_PUSH || kind == PATH_REPORT_PULL) {

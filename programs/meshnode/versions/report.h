@@ -13,7 +13,8 @@ enum path_report_kind {
     PATH_REPORT_STATUS,
     PATH_REPORT_LOG,
     PATH_REPORT_DIFF,
-    PATH_REPORT_PRUNE
+    PATH_REPORT_PRUNE,
+    PATH_REPORT_READ /* Only the notes. */
 };
 
 /* Both return an exit code. */

@@ -15,11 +15,9 @@
 
 /* The second forms of two commands, whose help describes them. A running node never gets them. */
 static const struct cli_command route_status = {.name = "status",
-                                                .arguments = "PATH",
+                                                .arguments = "[PATH...]",
                                                 .options = CLI_OPTIONS(CLI_OPT_VERBOSE),
-                                                .flags = CLI_LOCAL | CLI_PRINTS,
-                                                .args_min = 1,
-                                                .args_max = 1,
+                                                .flags = CLI_LOCAL | CLI_PRINTS | CLI_ANY_ARGS,
                                                 .handler = cmd_path_status};
 static const struct cli_command route_diff = {
     .name = "diff",
@@ -129,6 +127,14 @@ static bool route_is_path(struct cli_context *ctx, const char *name)
     return is_path;
 }
 
+static bool route_takes_second(struct cli_context *ctx, const struct cli_command *second)
+{
+    if (ctx->args.argc == 0) {
+        return !cli_given(&ctx->args, CLI_OPT_DIR) && msy_wc_work_tree_has_pins();
+    }
+    return second == &route_status || ctx->args.argc == 1 || route_is_path(ctx, ctx->args.argv[0]);
+}
+
 bool versions_parse(struct cli_context *ctx, int argc, char **argv,
                     char message[CLI_MESSAGE_BYTES_MAX])
 {
@@ -139,7 +145,7 @@ bool versions_parse(struct cli_context *ctx, int argc, char **argv,
     if (second != NULL && cli_parse(second, argc, argv, &ctx->args, message) &&
         !cli_given(&ctx->args, CLI_OPT_HELP)) {
         (void)route_default(ctx, NULL); /* versions_route() reports a failure. */
-        if (ctx->args.argc == 1 || route_is_path(ctx, ctx->args.argv[0])) {
+        if (route_takes_second(ctx, second)) {
             ctx->command = second;
             return true;
         }
@@ -201,7 +207,8 @@ int versions_route(struct cli_context *ctx)
     meshsync_error error = {.status = MESHSYNC_OK};
     struct msy_wc_lookup found;
     meshsync_status status = route_default(ctx, &error);
-    const bool is_second = ctx->command == &route_status || ctx->command == &route_diff;
+    const bool is_second =
+        (ctx->command == &route_status && first != NULL) || ctx->command == &route_diff;
     const bool is_pushed = (is_second || handler == cmd_share) &&
                            versions_lookup(ctx, first, &found, NULL) != MESHSYNC_E_NOT_FOUND;
     if (is_second && !is_pushed) {
@@ -211,7 +218,8 @@ int versions_route(struct cli_context *ctx)
                                      : "omit it for the status of the node");
     }
     if (is_pushed || handler == cmd_push || handler == cmd_pull || handler == cmd_log ||
-        handler == cmd_prune) {
+        handler == cmd_prune || handler == cmd_path_status || handler == cmd_ls ||
+        handler == cmd_cat) {
         versions_choose_node(ctx, first);
         return CLI_EXIT_DONE;
     }

@@ -11,6 +11,20 @@
 #define VERSIONS_NETWORK_OPTIONS                                                                   \
     CLI_OPT_PEER, CLI_OPT_PROXY, CLI_OPT_STORAGE, CLI_OPT_OFFLINE, CLI_OPT_TIMEOUT, CLI_OPT_VERBOSE
 
+/* The help of the commands, after their summaries. */
+#define VERSIONS_STATUS_DETAILS                                                                    \
+    "'status PATH...' instead lists the unpushed changes in pushed paths. So does\n"               \
+    "'status' without -d in a Git work tree that has pins, for all of them.\n"
+#define VERSIONS_PUSH_DETAILS                                                                      \
+    "Commit PATH.mesh, and give access with 'share'. No PATH means all pinned paths.\n"            \
+    "A clone waits until another machine holds the version, or else exits with 3.\n"
+#define VERSIONS_PULL_DETAILS                                                                      \
+    "Without PATH, pulls all pins of the Git work tree or directory. Unpushed work is\n"           \
+    "never replaced without --force. A job needs only a read key in $MESHNODE_KEY.\n"
+#define VERSIONS_PRUNE_DETAILS                                                                     \
+    "Their pins stop working. Tagged and detached versions stay, as do 'main' and the\n"           \
+    "versions that a Git branch, tag, stash or worktree pins, also on a remote.\n"
+
 /* Takes the node and the path. */
 #define VERSIONS_NOT_ON_NODE                                                                       \
     "the node in '%s' does not have '%s'; clone it with a ticket, or select another node with -d " \
@@ -30,6 +44,10 @@ int versions_clone(struct cli_context *ctx, const char *ticket, const char *path
 int cmd_git_install(struct cli_context *ctx, int argc, char **argv);
 int cmd_git_uninstall(struct cli_context *ctx, int argc, char **argv);
 int cmd_git_hook(struct cli_context *ctx, int argc, char **argv);
+
+/* ---- read_commands.c ---- */
+int cmd_ls(struct cli_context *ctx, int argc, char **argv);
+int cmd_cat(struct cli_context *ctx, int argc, char **argv);
 
 /* ---- route.c ---- */
 /* Like cli_parse() for ctx->command, which it replaces if 'status' or 'diff' names a path. */

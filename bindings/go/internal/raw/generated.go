@@ -342,6 +342,7 @@ type Table uintptr
 type Task uintptr
 type Txn uintptr
 type Watch uintptr
+type WorkcopyReader uintptr
 
 type Array struct {
 	Size      int

@@ -642,6 +642,8 @@ pub type meshsync_candidate_form = i32;
 pub const MESHSYNC_CANDIDATE_VALUE: meshsync_candidate_form = 0;
 pub const MESHSYNC_CANDIDATE_ROW: meshsync_candidate_form = 1;
 pub const MESHSYNC_CANDIDATE_COLUMNS: meshsync_candidate_form = 2;
+pub type meshsync_workcopy_list_flag = i32;
+pub const MESHSYNC_WORKCOPY_LIST_RECURSIVE: meshsync_workcopy_list_flag = 1;
 handle!(meshsync_content);
 handle!(meshsync_content_writer);
 handle!(meshsync_diff);
@@ -659,6 +661,7 @@ handle!(meshsync_table);
 handle!(meshsync_task);
 handle!(meshsync_txn);
 handle!(meshsync_watch);
+handle!(meshsync_workcopy_reader);
 /// Receives the progress of a long call, in thousandths, whenever that number changes.
 pub type meshsync_progress_fn = Option<unsafe extern "C" fn(*mut c_void, u32) -> i32>;
 /// Reads and writes in without ending it. Any status but MESHSYNC_OK aborts it.
@@ -735,6 +738,8 @@ pub type meshsync_checker_compare_fn = Option<unsafe extern "C" fn(*mut c_void, 
 pub type meshsync_checker_unlisted_fn = Option<unsafe extern "C" fn(*mut c_void, *const u8) -> i32>;
 /// Receives the names of a table's renamed and dropped columns, which are valid until the next call. Candidates have the current names, and no dropped columns.
 pub type meshsync_checker_follow_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_column_name, usize)>;
+/// Receives an entry, and must not use the reader. Returns 0 to continue, or else cancels.
+pub type meshsync_workcopy_entry_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_workcopy_entry) -> i32>;
 /// Describes why a call failed. The caller owns this struct, and a call writes it only on failure. It also holds a reason, which meshsync_error_reason() returns. To keep the reason, copy the whole struct.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4032,6 +4037,38 @@ pub struct meshsync_text {
 }
 default!(meshsync_text);
 layout!(meshsync_text 88: text 0, len 8, version 16, items 24, conflicts 32, conflicts_count 40, alternatives 48, alternatives_count 56, partial 64, key 72);
+/// A file, link or directory of a version. This struct will never get more members.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_workcopy_entry {
+    /// It need not be UTF-8, and is valid until the reader's next call.
+    pub name: *const c_char,
+    /// The length, or 0 for a directory.
+    pub bytes: u64,
+    /// The id of the content, or zeros for a directory.
+    pub id: [u8; 32],
+    /// enum meshsync_content_kind.
+    pub kind: i32,
+    /// 1 for an executable file.
+    pub executable: i32,
+}
+default!(meshsync_workcopy_entry);
+layout!(meshsync_workcopy_entry 56: name 0, bytes 8, id 16, kind 48, executable 52);
+/// A part of a file. This struct will never get more members.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_workcopy_range {
+    /// Where it starts in the file.
+    pub offset: u64,
+    /// Receives the bytes.
+    pub buffer: *mut c_void,
+    /// The size of the buffer.
+    pub len: usize,
+    /// Set to the number of bytes, which is less than `len` only at the end.
+    pub got: usize,
+}
+default!(meshsync_workcopy_range);
+layout!(meshsync_workcopy_range 32: offset 0, buffer 8, len 16, got 24);
 unsafe extern "C" {
     /// Return a short English description of a status. The result is a static string, never NULL.
     pub fn meshsync_strerror(status: meshsync_status) -> *const c_char;
@@ -4987,4 +5024,16 @@ unsafe extern "C" {
     pub fn meshsync_text_free(text: *mut meshsync_text);
     /// Get the id of a ticket's invitation, for meshsync_invite_withdraw(). The id is not secret.
     pub fn meshsync_ticket_id(ticket: *const c_char, id: *mut u8, error: *mut meshsync_error) -> meshsync_status;
+    /// Open a version of a pushed path. The report lists that version, and its `path` and `pinned` describe the pin, if there is one. Everything that points to must outlive the reader.
+    pub fn meshsync_workcopy_open(path: *const c_char, options: *const meshsync_workcopy_options, reader: *mut *mut meshsync_workcopy_reader, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_workcopy_open(), for the name in a URL. That is the name of a pin in the current Git work tree, or outside one in the current directory. Otherwise it is the name of a read key's or the node's space, whose pin there also applies.
+    pub fn meshsync_workcopy_open_named(name: *const c_char, options: *const meshsync_workcopy_options, reader: *mut *mut meshsync_workcopy_reader, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Describe the file or directory to which a name leads. Links are followed within the version.
+    pub fn meshsync_workcopy_find(reader: *mut meshsync_workcopy_reader, name: *const c_char, entry: *mut meshsync_workcopy_entry, error: *mut meshsync_error) -> meshsync_status;
+    /// List a directory in order of path, or else the one file. The listed links are not followed.
+    pub fn meshsync_workcopy_list(reader: *mut meshsync_workcopy_reader, name: *const c_char, flags: u64, callback: meshsync_workcopy_entry_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
+    /// Read verified bytes of a file, and first fetch those that are missing.
+    pub fn meshsync_workcopy_read(reader: *mut meshsync_workcopy_reader, name: *const c_char, range: *mut meshsync_workcopy_range, error: *mut meshsync_error) -> meshsync_status;
+    /// Close a reader. NULL is a no-op. One at a time per reader.
+    pub fn meshsync_workcopy_close(reader: *mut meshsync_workcopy_reader);
 }
