@@ -28,6 +28,7 @@ ROWS = {
     "weights": ("First push and pull of the weights, CPU seconds", "DVC", 1.1, 0.7),
     "update": ("Push and pull of ten changed images, CPU seconds", "DVC", 0.3, 0.1),
     "status": ("`status` of the unchanged images, CPU seconds", "DVC", 0.2, 0.1),
+    "switch": ("Cached switch between two branches, CPU seconds", "DVC", 0.2, 0.1),
     "images_disk": ("Disk of a reader of the images, MB", "the files", 1.1, 1.02),
     "weights_disk": ("Disk of a reader of the weights, MB", "the files", 1.1, 1.02),
     "versions": ("Push and pull of the 500th version, CPU seconds", "the fifth", 2, ""),
@@ -122,6 +123,8 @@ class Tool:
 
 
 class Meshnode(Tool):
+    PIN, SWITCH = "data.mesh", ("pull",)
+
     def share(self, *words):
         """Starts the owner's server, and keeps the ticket that it prints."""
         self.server = self.start(
@@ -148,6 +151,8 @@ class Meshnode(Tool):
 
 class Dvc(Tool):
     """The remote is a directory of the owner. With `ssh`, the reader fetches from that server."""
+
+    PIN, SWITCH = "data.dvc", ("checkout", "--quiet")
 
     def __init__(self, folder, program, hosts=kit.LOOPBACK, ssh=None):
         super().__init__(folder, program, hosts)
@@ -182,12 +187,12 @@ def started(kind, given):
             kit.Process.end_all()
 
 
-def write_images(root, numbers, chance):
+def write_images(root, numbers, chance, shrink=1):
     """Random bytes stand in for JPEG files, which do not compress either."""
     for number in numbers:
         path = root / f"{number // 1000:02}/{number:05}.jpg"
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(chance.randbytes(chance.randint(40_000, 180_000)))
+        path.write_bytes(chance.randbytes(chance.randint(40_000, 180_000) // shrink))
 
 
 def total(cost):
@@ -226,6 +231,33 @@ def compare(part, given):
     report(f"{part}_disk", *disk, dvc=round(their_disk[0]))
 
 
+def measure_switch(tool, given):
+    """Writes the pins as `git checkout` would, while only the cache has the other files."""
+    chance, count, pins = random.Random(3), int(20_000 * given.scale), []
+    pin = tool.target.with_name(tool.PIN)
+    for numbers in (range(count), chance.sample(range(count), 10)):
+        write_images(tool.source, numbers, chance, shrink=20)
+        tool.update()
+        pins.append(pin.read_bytes())
+    kit.Process.end_all()
+    tool.server = None
+    shutil.rmtree(tool.owner.with_name("remote"), ignore_errors=True)
+    costs = []
+    for text in pins * 2:
+        pin.write_bytes(text)
+        costs.append(total(tool.cost(lambda: tool.run(tool.reader, *tool.SWITCH))))
+    tool.check()
+    return statistics.median(costs[1:])
+
+
+def switch(given):
+    seconds = []
+    for kind in (Meshnode, Dvc):
+        with started(kind, given) as tool:
+            seconds.append(measure_switch(tool, given))
+    report("switch", *seconds)
+
+
 def versions(given):
     chance, count, last = random.Random(2), 2000, max(int(500 * given.scale), 10)
     early, late = [], []
@@ -260,7 +292,7 @@ def install(build):
 
 
 def main():
-    parts = ("images", "weights", "versions", "heap")
+    parts = ("images", "weights", "switch", "versions", "heap")
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
     add("--build", type=os.path.abspath, default=str(Path(__file__).parents[1] / "build"))
@@ -274,6 +306,9 @@ def main():
             (versions if part == "versions" else heap)(given)
             continue
         given.dvc = install(given.build) / "dvc"
+        if part == "switch":
+            switch(given)
+            continue
         given.weights = Path(given.build, "peers", MODEL, "model.safetensors")
         if part == "weights" and not given.weights.exists():
             subprocess.run([given.dvc.with_name("python"), "-c",

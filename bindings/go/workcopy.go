@@ -37,6 +37,7 @@ type PathOptions struct {
 	Merge       bool          // Pull keeps local changes, and merges by file.
 	AllowErased bool          // Pull accepts that erased files are missing.
 	NoFiles     bool          // Pull gets no files, and a later Push adds the new ones.
+	Fetch       bool          // Pull only downloads the version into the cache.
 	DryRun      bool          // Prune only lists the versions.
 	Offline     bool          // Neither contact nor wait for other machines.
 	Timeout     time.Duration // The longest wait without progress. The default is 30 seconds.
@@ -155,6 +156,7 @@ func (o *PathOptions) raw(c *raw.Call) *raw.WorkcopyOptions {
 	flags := bit(o.Force)*raw.WORKCOPY_FORCE | bit(o.Detach)*raw.WORKCOPY_DETACH |
 		bit(o.CopyLinks)*raw.WORKCOPY_COPY_LINKS | bit(o.Approve)*raw.WORKCOPY_APPROVE |
 		bit(o.Merge)*raw.WORKCOPY_MERGE | bit(o.AllowErased)*raw.WORKCOPY_ALLOW_ERASED |
+		bit(o.Fetch)*raw.WORKCOPY_FETCH |
 		bit(o.DryRun)*raw.WORKCOPY_DRY_RUN | bit(o.Offline)*raw.WORKCOPY_OFFLINE |
 		bit(o.NoFiles)*raw.WORKCOPY_NO_FILES | bit(o.ReplaceUnpulled)*raw.WORKCOPY_REPLACE_UNPULLED
 	return &raw.WorkcopyOptions{Directory: c.OrNull(o.Directory), Key: c.OrNull(o.Key),

@@ -266,7 +266,7 @@ static const struct cli_command commands[] = {
      CLI_LOCAL | CLI_WRITES | CLI_CREATES | CLI_ANY_ARGS, 0, 1, cmd_push},
     {"pull", "[PATH...]", "Get the version that PATH.mesh pins", VERSIONS_PULL_DETAILS,
      CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_ONLY, CLI_OPT_NO_FILES, CLI_OPT_FORCE, CLI_OPT_MERGE,
-                 CLI_OPT_ALLOW_ERASED, VERSIONS_NETWORK_OPTIONS),
+                 CLI_OPT_ALLOW_ERASED, CLI_OPT_FETCH, VERSIONS_NETWORK_OPTIONS),
      CLI_LOCAL | CLI_ANY_ARGS, 0, 1, cmd_pull},
     {"log", "PATH", "List the versions of a pushed path, newest first", NULL,
      CLI_OPTIONS(VERSIONS_NETWORK_OPTIONS), CLI_LOCAL | CLI_PRINTS, 1, 1, cmd_log},

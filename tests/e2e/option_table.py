@@ -569,7 +569,8 @@ COMMANDS["push"] = Command("push absent", {
     **dict.fromkeys(("force", "detach", "copy-links", "approve"), PUSHED_FLAG),
     "replace-unpulled": replace(PUSHED_FLAG, shown_by="tests/e2e/test_pull.py")})
 COMMANDS["pull"] = Command("pull absent", {
-    **REMOTE, **SELECTION, "force": PUSHED_FLAG, "merge": PUSHED_FLAG})
+    **REMOTE, **SELECTION, "force": PUSHED_FLAG, "merge": PUSHED_FLAG,
+    "fetch": replace(PUSHED_NAME, shown_by="tests/e2e/test_cache.py")})
 COMMANDS["log"] = Command("log absent", REMOTE)
 READING = {**REMOTE, "at": replace(PUSHED_NAME, shown_by="tests/e2e/test_read_versions.py")}
 COMMANDS["ls"] = Command("ls ./absent", {

@@ -19,7 +19,8 @@ class Machine:
         self.env = {key: value for key, value in os.environ.items()
                     if not key.lower().endswith("_proxy")
                     and key not in ("MESHNODE_DIR", "MESHNODE_KEY", "CREDENTIALS_DIRECTORY",
-                                    "XDG_STATE_HOME")}
+                                    "XDG_STATE_HOME", "XDG_CACHE_HOME", "MESHNODE_CACHE",
+                                    "MESHNODE_CACHE_SIZE")}
         self.env["HOME"] = str(self.home)
 
     def write(self, name, data):

@@ -21,6 +21,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 MESHNODE = os.path.abspath(os.environ.get("MESHNODE", os.path.join(ROOT, "build", "meshnode")))
 SAMPLES = os.path.join(ROOT, "programs", "meshnode", "output_samples.txt")
 COMMAND_SECONDS = 60
+os.environ["MESHNODE_CACHE_SIZE"] = "0"  # Only a machine with its own home has a cache.
 # With MESHSYNC_ENCRYPTED=1, the nodes that command() and Node.start() create are encrypted.
 ENCRYPTED = bool(os.environ.get("MESHSYNC_ENCRYPTED"))
 if ENCRYPTED:

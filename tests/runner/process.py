@@ -32,6 +32,7 @@ class Process:
                 self.child = subprocess.Popen(
                     job.argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                     env={**inherited, **job.env, "TMPDIR": self.folder,
+                         "MESHNODE_CACHE_SIZE": "0",  # Only a test with its own home has a cache.
                          "XDG_STATE_HOME": self.folder},  # A first push writes its key there.
                     start_new_session=True)
         except OSError:

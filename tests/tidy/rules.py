@@ -242,6 +242,7 @@ MAY_CALL = {
     "lib/directories/workcopy/key_node.c": ("getenv",),
     "lib/routes/storage/log_tags.c": ("getenv",),
     "lib/runtime/api/options.c": ("getenv",),
+    "lib/contents/files/user_cache.c": ("getenv",),
     "lib/directories/workcopy/place.c": ("getenv",),
     "lib/directories/workcopy/recovery_file.c": ("getenv",),
     "lib/directories/folder/secrets.c": ("getenv",),
@@ -270,6 +271,9 @@ FILE_CALL_EXCEPTIONS = {
         (("rename",), "moves an existing file, and syncs its directory"),
     "lib/contents/files/bulk_fetch.c":
         (("renameat",), "names a staged file, which is synced later"),
+    "lib/contents/files/user_cache.c": (("renameat",), "a cached file need not be durable"),
+    "lib/directories/workcopy/update_install.c":
+        (("linkat",), "holds a replaced file for the cache, and may lose it"),
     "lib/contents/files/api_read.c":
         (("rename",), "saves a user's file, with its own mode and owner"),
     "lib/routes/storage/directory.c":

@@ -19,7 +19,7 @@ from ._user_paths import expanded
 
 # In the order of their bits and numbers in workcopy.h.
 _FLAGS = ("force", "detach", "copy_links", "merge", "allow_erased", "dry_run", "offline", "approve",
-          "no_files", "replace_unpulled")
+          "no_files", "replace_unpulled", "fetch")
 _PHASES = ("connecting", "reading", "recording", "sending", "fetching", "installing")
 _TIMEOUT_MS_MAX = 36_525 * 86_400_000  # The library's longest duration.
 _NOTED_FILES_MAX = 20  # In a traceback. The error's reports have the others.
@@ -199,18 +199,18 @@ def pull(path: LocalPath, *, at: str | None = ..., only: str | Sequence[str] | N
          force: bool = ..., merge: bool = ..., allow_erased: bool = ..., key: str | None = ...,
          node: Node | LocalPath | None = ..., peers: str | Sequence[str] = ..., offline: bool = ...,
          timeout: float | None = ..., storage: LocalPath | None = ...,
-         no_files: bool = ..., progress: Reporter = ...) -> PathReport: ...
+         no_files: bool = ..., fetch: bool = ..., progress: Reporter = ...) -> PathReport: ...
 @overload
 def pull(path: None = ..., *, at: str | None = ..., only: str | Sequence[str] | None = ...,
          force: bool = ..., merge: bool = ..., allow_erased: bool = ..., key: str | None = ...,
          node: Node | LocalPath | None = ..., peers: str | Sequence[str] = ..., offline: bool = ...,
          timeout: float | None = ..., storage: LocalPath | None = ...,
-         no_files: bool = ..., progress: Reporter = ...) -> list[PathReport]: ...
+         no_files: bool = ..., fetch: bool = ..., progress: Reporter = ...) -> list[PathReport]: ...
 def pull(path: LocalPath | None = None, *, at: str | None = None,
          only: str | Sequence[str] | None = None, force: bool = False, merge: bool = False,
          allow_erased: bool = False, key: str | None = None, node: Node | LocalPath | None = None,
          peers: str | Sequence[str] = (), offline: bool = False, timeout: float | None = None,
-         storage: LocalPath | None = None, no_files: bool = False,
+         storage: LocalPath | None = None, no_files: bool = False, fetch: bool = False,
          progress: Reporter = False) -> PathReport | list[PathReport]:
     """Make a path equal to its pinned version.
 
@@ -220,6 +220,7 @@ def pull(path: LocalPath | None = None, *, at: str | None = None,
         at: The version to get and to pin: an id, a tag, or "main" for the latest.
         only: Get only the files that match these patterns. Later pulls do so too, until "**".
         no_files: Get no files, now and in later pulls. A push then adds the files that you create.
+        fetch: Only download the version into the cache, and change neither files nor pin.
         force: Discard local changes.
         merge: Keep local changes, and merge by file. In Git, that is the default.
         allow_erased: Accept that erased files are missing.
@@ -231,7 +232,8 @@ def pull(path: LocalPath | None = None, *, at: str | None = None,
     """
     reports = _call("pull", path, node, at=at, only=only, force=force, merge=merge,
                     allow_erased=allow_erased, key=key, peers=peers, offline=offline,
-                    storage=storage, no_files=no_files, timeout=timeout, progress=progress)
+                    storage=storage, no_files=no_files, fetch=fetch, timeout=timeout,
+                    progress=progress)
     return reports if path is None else reports[0]
 
 

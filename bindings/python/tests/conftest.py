@@ -17,6 +17,8 @@ import pytest
 for name in os.environ.get("MESHSYNC_WITHOUT", "").split():
     sys.modules[name] = None
 
+os.environ["MESHNODE_CACHE_SIZE"] = "0"  # A pull must not write into the real home.
+
 import meshsync as ms  # noqa: E402
 
 # Otherwise each worker of a DataLoader takes seconds to import it.

@@ -60,6 +60,8 @@ pub struct Options<'a> {
     pub allow_erased: bool,
     /// A pull gets no files, and a later push adds the new ones.
     pub no_files: bool,
+    /// A pull only downloads the version into the cache.
+    pub fetch: bool,
     /// [`prune`] only lists the versions.
     pub dry_run: bool,
     /// The call neither contacts nor waits for other machines.
@@ -310,6 +312,7 @@ impl Options<'_> {
             (self.allow_erased, sys::MESHSYNC_WORKCOPY_ALLOW_ERASED),
             (self.no_files, sys::MESHSYNC_WORKCOPY_NO_FILES),
             (self.replace_unpulled, sys::MESHSYNC_WORKCOPY_REPLACE_UNPULLED),
+            (self.fetch, sys::MESHSYNC_WORKCOPY_FETCH),
             (self.dry_run, sys::MESHSYNC_WORKCOPY_DRY_RUN),
             (self.offline, sys::MESHSYNC_WORKCOPY_OFFLINE),
         ];

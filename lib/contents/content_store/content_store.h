@@ -295,6 +295,7 @@ struct msy_cstore_source {
     /* With `in_place`: all chunks of the file, if the caller has hashed it. It is then not read. */
     const struct msy_list_entry *chunks;
     size_t chunks_count;
+    bool is_cache;  /* Without `in_place`: the copy is only cache, and counts as no add. */
     bool hash_only; /* Computes the root and stores nothing. */
     struct msy_cstore_progress progress;
 };

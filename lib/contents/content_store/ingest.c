@@ -596,7 +596,9 @@ meshsync_status msy_cstore_add_file(struct msy_cstore *store,
                                     const struct msy_cstore_source *source,
                                     struct msy_cstore_added *added, meshsync_error *error)
 {
-    const enum ingest_purpose purpose = source->in_place != NULL ? INGEST_IN_PLACE : INGEST_ADD;
+    const enum ingest_purpose purpose = source->in_place != NULL ? INGEST_IN_PLACE
+                                        : source->is_cache       ? INGEST_COPY_IN
+                                                                 : INGEST_ADD;
     struct msy_cstore_writer *writer;
     meshsync_status status = ingest_new(store, source->hash_only ? INGEST_HASH : purpose, &writer);
     if (status != MESHSYNC_OK) {

@@ -145,22 +145,45 @@ meshsync_status msy_bulk_add(meshsync_space *space, int fd, const meshsync_conte
     return msy_content_call_end(&call, status, "adding the file", error);
 }
 
-meshsync_status msy_bulk_is_kept(meshsync_space *space, const struct msy_content_root *root,
-                                 bool *is_kept, meshsync_error *error)
+meshsync_status msy_bulk_add_cached(meshsync_space *space, int fd,
+                                    const meshsync_content_options *options, meshsync_error *error)
 {
-    struct msy_cstore_info info = {.flags = 0};
+    struct msy_files_request request = {
+        .op = MSY_FILES_ADD_FILE, .flags = MSY_FILES_AS_CACHE, .fd = fd};
+    struct msy_files_added added;
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space, options, 0);
+    if (status == MESHSYNC_OK) {
+        write_set_limits(&call, &request);
+        status = msy_requests_call(call.space, &request, &added, sizeof added, &call.error);
+    }
+    return msy_content_call_end(&call, status, "caching the file", error);
+}
+
+meshsync_status msy_bulk_info(meshsync_space *space, const struct msy_content_root *root,
+                              struct msy_cstore_info *info, meshsync_error *error)
+{
     struct msy_files_space *own = NULL;
     struct msy_content_call call;
+    *info = (struct msy_cstore_info){.root = *root};
     meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
     status =
         status == MESHSYNC_OK ? msy_files_acquire(call.space, false, &own, &call.error) : status;
-    status = status == MESHSYNC_OK ? msy_cstore_info(own->store, root, &info) : status;
+    status = status == MESHSYNC_OK ? msy_cstore_info(own->store, root, info) : status;
     msy_files_release(own);
+    return msy_content_call_end(&call, status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status,
+                                "looking up the file", error);
+}
+
+meshsync_status msy_bulk_is_kept(meshsync_space *space, const struct msy_content_root *root,
+                                 bool *is_kept, meshsync_error *error)
+{
+    struct msy_cstore_info info;
+    const meshsync_status status = msy_bulk_info(space, root, &info, error);
     *is_kept = root->size <= MSY_CONTENT_INLINE_BYTES_MAX ||
                (info.is_secured &&
                 (info.flags & (MSY_CSTORE_KEEP | MSY_CSTORE_EXPENDABLE)) == MSY_CSTORE_KEEP);
-    return msy_content_call_end(&call, status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status,
-                                "looking up the file", error);
+    return status;
 }
 
 /* A new owner cannot vouch for what a client gave to its predecessor. */

@@ -19,6 +19,12 @@ meshsync_status msy_bulk_hash(struct msy_alloc *alloc, int fd,
  * meshsync_content_sync() before committing the references. */
 meshsync_status msy_bulk_add(meshsync_space *space, int fd, const meshsync_content_options *options,
                              struct msy_cstore_added *added, meshsync_error *error);
+/* Copies a file into the store's cache, if there is room. It is not synced. */
+meshsync_status msy_bulk_add_cached(meshsync_space *space, int fd,
+                                    const meshsync_content_options *options, meshsync_error *error);
+/* Like msy_cstore_info(), also for a space without a store. */
+meshsync_status msy_bulk_info(meshsync_space *space, const struct msy_content_root *root,
+                              struct msy_cstore_info *info, meshsync_error *error);
 /* Finds out whether a content is inline, or is retained in this node's store or cold tier. Cache
  * and users' files do not count. A client sees only what has been synced. */
 meshsync_status msy_bulk_is_kept(meshsync_space *space, const struct msy_content_root *root,
@@ -49,6 +55,9 @@ struct msy_bulk_fetch {
     /* Describes a file in the zeroed `file`. It is called several times for an index, mostly in
      * ascending order, which should be the order of the paths. */
     meshsync_status (*get)(void *user, uint64_t index, struct msy_bulk_file *file);
+    /* Optional. Returns the absolute path of a local file that may hold a content which the store
+     * lacks, or NULL. If its bytes are wrong, this is called again. *cursor starts at 0. */
+    const char *(*find)(void *user, const struct msy_content_root *root, uint64_t *cursor);
     void *user;
     struct msy_packs *packs; /* Unless NULL, the only source, in place of the space's storage. */
     uint64_t failed_index;   /* Output: the file that a failure concerns, or `count`. */

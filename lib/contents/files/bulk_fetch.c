@@ -334,6 +334,12 @@ static meshsync_status bulk_stage_local(struct bulk *bulk, bool *is_resumed)
         msy_root_compare(&file->root, &file->old_root) == 0) {
         status = bulk_copy_file(bulk, file->old_path);
     }
+    const char *path = NULL;
+    for (uint64_t cursor = 0;
+         status == MESHSYNC_E_END && bulk->given->find != NULL &&
+         (path = bulk->given->find(bulk->given->user, &file->root, &cursor)) != NULL;) {
+        status = bulk_copy_file(bulk, path);
+    }
     *is_resumed = info.present_bytes > 0;
     return status == MESHSYNC_OK ? bulk_finish_file(bulk, is_outbound) : status;
 }

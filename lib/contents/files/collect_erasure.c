@@ -17,6 +17,7 @@
 #include "files/references.h"
 #include "files/survivors.h"
 #include "files/tag_scan.h"
+#include "files/user_cache.h"
 #include "secure/crypto.h"
 
 enum {
@@ -500,11 +501,23 @@ static meshsync_status eraser_sweep(struct msy_files_space *own, struct msy_stor
     return MESHSYNC_OK;
 }
 
+/* This process may be unable to reach a user's cache. meshsync_workcopy_erased_files() tells. */
+static meshsync_status eraser_sweep_caches(struct msy_files_space *own)
+{
+    char name[MSY_FILES_NAME_BYTES];
+    struct msy_ucache_sweep sweep = {.space = name};
+    msy_files_space_name(NULL, own->space->id, name);
+    const meshsync_status status = msy_ucache_count_erasures(own->space, &sweep.erasures);
+    msy_ucache_sweep(&sweep, NULL, own->files->node->folder_fd);
+    return status;
+}
+
 static meshsync_status eraser_unmark(struct msy_files_space *own)
 {
     struct msy_eraser *eraser = own->eraser;
     struct msy_files_key key = {.len = 0};
-    meshsync_status status = msy_cstore_purge_request(own->store, true);
+    meshsync_status status = eraser_sweep_caches(own);
+    status = status == MESHSYNC_OK ? msy_cstore_purge_request(own->store, true) : status;
     status = status == MESHSYNC_OK ? msy_cstore_sync(own->store, NULL) : status;
     if (status == MESHSYNC_OK && eraser->round.is_deferred) {
         eraser->round.phase = ERASER_CHECK;

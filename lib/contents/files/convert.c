@@ -10,6 +10,7 @@
 
 #include "files/files.h"
 #include "files/settings.h"
+#include "files/user_cache.h"
 #include "fs/fs.h"
 #include "log/log.h"
 #include "node/files_conversion.h"
@@ -211,6 +212,16 @@ static meshsync_status convert_remove_roster(struct convert *convert, const char
                : msy_files_fail_errno(convert->error, "remove", path);
 }
 
+/* The user's cache is not encrypted. */
+static meshsync_status convert_sweep_caches(struct convert *convert)
+{
+    const struct msy_ucache_sweep sweep = {.space = convert->name, .erasures = UINT64_MAX};
+    const int fd = open(convert->job.folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    msy_ucache_sweep(&sweep, NULL, fd);
+    msy_fs_close(fd);
+    return MESHSYNC_OK;
+}
+
 static meshsync_status convert_prepare(struct convert *convert)
 {
     meshsync_status status = convert_each_entry(convert, convert_settle_mark);
@@ -218,6 +229,10 @@ static meshsync_status convert_prepare(struct convert *convert)
     status = status == MESHSYNC_OK ? convert_each_space(convert, convert_copy_space) : status;
     for (size_t i = 0; i < CONVERT_INDEXES && status == MESHSYNC_OK; i++) {
         status = convert_index(convert, convert_indexes[i], convert->job.key, convert->job.other);
+    }
+    if (status == MESHSYNC_OK && convert->job.key == NULL) {
+        status = convert_each_space(convert, convert_sweep_caches);
+        (void)unlink(convert_path(convert, ".", MSY_UCACHE_LIST, convert->path));
     }
     status = status == MESHSYNC_OK ? convert_remove_roster(convert, ".new") : status;
     return status == MESHSYNC_OK ? convert_remove_roster(convert, "") : status;

@@ -28,6 +28,7 @@
 #include "files/settings.h"
 #include "files/shared_file.h"
 #include "files/spaces.h"
+#include "files/user_cache.h"
 #include "files/worker.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
@@ -143,6 +144,9 @@ static meshsync_status files_settle(const meshsync_node *node, const char *name,
     }
     char *suffix = strrchr(path, '.');
     *suffix = '\0';
+    const struct msy_ucache_sweep sweep = {.space = strrchr(path, '/') + 1,
+                                           .erasures = is_erased ? UINT64_MAX : 0};
+    msy_ucache_sweep(&sweep, NULL, node->folder_fd);
     const bool exists = access(path, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR);
     meshsync_status status =
         is_erased && exists ? msy_cold_link_discard(node, path, error) : MESHSYNC_OK;

@@ -77,7 +77,9 @@ static meshsync_status call_yield(struct call *call)
 static meshsync_status call_add_once(struct call *call)
 {
     const struct msy_files_request *request = call->request;
-    struct msy_cstore_source source = {.fd = request->fd, .progress = request->progress};
+    struct msy_cstore_source source = {.fd = request->fd,
+                                       .is_cache = (request->flags & MSY_FILES_AS_CACHE) != 0,
+                                       .progress = request->progress};
     struct msy_cstore_spool spool;
     if (request->op == MSY_FILES_ADD_FILE && request->data.len > 0) {
         if (request->data.len != sizeof spool) {
@@ -111,7 +113,7 @@ static meshsync_status call_add(struct call *call)
         return msy_requests_malformed(call->error);
     }
     meshsync_status status = call_add_once(call);
-    while (status == MESHSYNC_E_STORE_FULL &&
+    while (status == MESHSYNC_E_STORE_FULL && (request->flags & MSY_FILES_AS_CACHE) == 0 &&
            (status = msy_holders_await_room(&wait, (uint64_t)file.st_size)) == MESHSYNC_OK) {
         msy_error_clear(call->error);
         status = call_add_once(call);

@@ -64,7 +64,8 @@ enum msy_files_request_flag {
     MSY_FILES_RETAINED = 512, /* COPIES: only contents that this node retains outside folders. */
     MSY_FILES_PROMISED = 1024, /* With RETAINED: only those that it has added or taken over. */
     MSY_FILES_UNTAGGED = 4096, /* KEPT: the roots are in the draft of a tag (tag_scan.h). */
-    MSY_FILES_LISTING = 8192   /* COLD_VERIFY: only compare the list of objects with the index. */
+    MSY_FILES_LISTING = 8192,  /* COLD_VERIFY: only compare the list of objects with the index. */
+    MSY_FILES_AS_CACHE = 16384 /* ADD_FILE: this node need not retain the content. */
 };
 
 struct msy_files_added {

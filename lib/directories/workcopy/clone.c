@@ -302,7 +302,8 @@ meshsync_status meshsync_workcopy_clone(const char *ticket, const char *path,
                                         const meshsync_workcopy_options *options,
                                         meshsync_workcopy_report **report, meshsync_error *error)
 {
-    static const struct msy_wc_command command = {"clone", MSY_WC_PULL_TAKES, clone_run};
+    static const struct msy_wc_command command = {
+        "clone", MSY_WC_PULL_TAKES & ~MESHSYNC_WORKCOPY_FETCH, clone_run};
     char learned[NAME_MAX + 1] = "";
     struct clone_arguments given = {ticket, path, learned};
     const meshsync_status status = msy_wc_run(&command, &given, options, report, error);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Keeps the absolute, zero-terminated paths of a space's working copies in a private file of the
- * node. Finds the erased files that they still have, and the others for backups and bundles. */
+ * node. Finds the erased files that they still have, and the others for pulls and archives. */
 #include "workcopy/erased_copies.h"
 
 #include <stdio.h>
@@ -11,6 +11,7 @@
 
 #include "api/check_arguments.h"
 #include "archive/working_files.h"
+#include "files/user_cache.h"
 #include "workcopy/erased.h"
 #include "workcopy/erased_traces.h"
 #include "workcopy/manifest.h"
@@ -27,6 +28,8 @@ struct paths {
     meshsync_workcopy_file_fn on_erased; /* A search sets this or the next. */
     msy_working_file_fn on_file;
     void *user;
+    const char *skipped; /* Unless NULL, only the listed paths are searched, except this one. */
+    meshsync_bytes more; /* Further paths, in the same form. */
 };
 
 static meshsync_status paths_load(struct paths *at)
@@ -79,14 +82,49 @@ static void paths_store(void *user)
     }
 }
 
+static void paths_report_cache(void *user, const char *path)
+{
+    struct paths *at = user;
+    if (at->status == MESHSYNC_OK && at->on_erased(at->user, path) != 0) {
+        at->status =
+            msy_fail(at->call->error, MESHSYNC_E_CANCELLED, "the callback cancelled the list");
+    }
+}
+
+/* Deletes the cached files from before an erasure. A search reports those that stay. */
+static void paths_sweep_caches(struct paths *at, meshsync_space *own)
+{
+    char id[2 * MESHSYNC_SPACE_ID_BYTES + 1];
+    struct msy_ucache_sweep sweep = {
+        .space = id, .on_failure = at->on_erased != NULL ? paths_report_cache : NULL, .user = at};
+    msy_hex_encode(id, own->id, sizeof own->id);
+    at->status = msy_ucache_count_erasures(own, &sweep.erasures);
+    if (at->status != MESHSYNC_OK || sweep.erasures == 0) {
+        return;
+    }
+    struct msy_ucache *cache = msy_new(at->call->alloc, sizeof *cache);
+    if (cache == NULL) {
+        at->status = MESHSYNC_E_NO_MEMORY;
+        return;
+    }
+    (void)msy_ucache_init(cache, at->call->alloc, NULL); /* Its size does not matter here. */
+    msy_ucache_sweep(&sweep, cache->top, own->node->folder_fd);
+    msy_ucache_close(cache);
+    msy_free(at->call->alloc, cache, sizeof *cache);
+}
+
 void msy_wc_remember_path(struct msy_wc_call *call)
 {
+    meshsync_space *own = NULL;
     struct paths at = {.call = call};
     msy_buf_init(&at.list, call->alloc, SIZE_MAX / 2);
     if (call->directory[0] != '\0' && paths_add_own(&at)) {
         at.status = meshsync_private_locked(call->node, at.name, paths_store, &at, NULL);
     }
     msy_buf_fini(&at.list);
+    if (msy_check_space(call->space, &own, NULL) == MESHSYNC_OK) {
+        paths_sweep_caches(&at, own);
+    }
 }
 
 static void paths_add_pin(void *user, const char *pin)
@@ -193,8 +231,10 @@ static meshsync_status paths_search(meshsync_space *own, struct paths at, meshsy
     meshsync_error inner = {.status = MESHSYNC_OK};
     meshsync_collection_info info = {.size = sizeof info};
     meshsync_space *space = own->handle;
-    if (meshsync_collection_find(space, MSY_VERSIONS_COLLECTION, &info, NULL) ==
-        MESHSYNC_E_NOT_FOUND) {
+    const bool has_paths = at.skipped != NULL ||
+                           meshsync_collection_find(space, MSY_VERSIONS_COLLECTION, &info, NULL) !=
+                               MESHSYNC_E_NOT_FOUND;
+    if (!has_paths && at.on_erased == NULL) {
         return MESHSYNC_OK;
     }
     at.call = msy_new(&own->node->alloc, sizeof *at.call);
@@ -205,14 +245,25 @@ static meshsync_status paths_search(meshsync_space *own, struct paths at, meshsy
     at.call->error = &inner;
     at.call->space = space;
     msy_buf_init(&at.list, at.call->alloc, SIZE_MAX / 2);
-    at.status = paths_load(&at);
+    if (at.on_erased != NULL) {
+        paths_sweep_caches(&at, own); /* The tags of a live share are pulled too. */
+    }
+    at.status = at.status == MESHSYNC_OK && has_paths ? paths_load(&at) : at.status;
+    for (size_t i = 0, len = 0; i < at.more.len; i += len + 1) {
+        const char *path = (const char *)at.more.data + i;
+        len = strnlen(path, at.more.len - i);
+        (void)(path[0] == '/' && paths_add(&at, path, len));
+    }
     /* Releases before 0.6 kept no list, so the current project is searched too. */
-    if (getcwd(at.call->scratch, sizeof at.call->scratch) != NULL) {
+    if (has_paths && at.skipped == NULL &&
+        getcwd(at.call->scratch, sizeof at.call->scratch) != NULL) {
         msy_wc_project_each(at.call->alloc, at.call->scratch, paths_add_pin, &at);
     }
     const char *list = (const char *)at.list.data;
     for (size_t i = 0; at.status == MESHSYNC_OK && i < at.list.len; i += strlen(list + i) + 1) {
-        at.status = paths_visit(&at, list + i);
+        if (at.skipped == NULL || strcmp(list + i, at.skipped) != 0) {
+            at.status = paths_visit(&at, list + i);
+        }
     }
     msy_buf_fini(&at.list);
     msy_free(&own->node->alloc, at.call, sizeof *at.call);
@@ -229,6 +280,16 @@ meshsync_status meshsync_workcopy_erased_files(meshsync_space *space,
         return status != MESHSYNC_OK ? status : msy_check_given(NULL, "callback", error);
     }
     return paths_search(own, (struct paths){.on_erased = callback, .user = user}, error);
+}
+
+meshsync_status msy_wc_other_files(struct msy_wc_call *call, meshsync_bytes more,
+                                   msy_working_file_fn visit, void *user)
+{
+    const struct paths at = {
+        .on_file = visit, .user = user, .skipped = call->place.path, .more = more};
+    meshsync_space *own = NULL;
+    const meshsync_status status = msy_check_space(call->space, &own, NULL);
+    return status == MESHSYNC_OK ? paths_search(own, at, NULL) : status;
 }
 
 /* A directory that is gone holds nothing. A bucket is not contacted. */

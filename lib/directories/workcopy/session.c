@@ -383,6 +383,12 @@ static meshsync_status session_check(const struct msy_wc_command *command,
     if (options->only_count > 0 && (options->flags & MESHSYNC_WORKCOPY_NO_FILES) != 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "give either --only or --no-files");
     }
+    if ((options->flags & MESHSYNC_WORKCOPY_FETCH) != 0 &&
+        (options->flags &
+         (MESHSYNC_WORKCOPY_FORCE | MESHSYNC_WORKCOPY_MERGE | MESHSYNC_WORKCOPY_NO_FILES)) != 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "a fetch changes no files, so omit --force, --merge and --no-files");
+    }
     if (options->flags >> flags_count != 0) {
         return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "a flag needs a later release");
     }

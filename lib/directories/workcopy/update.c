@@ -620,17 +620,35 @@ static void update_report(struct msy_wc_update *update, const struct msy_wc_head
     }
 }
 
+static meshsync_status update_fetch(struct msy_wc_update *update, const struct msy_wc_goal *goal)
+{
+    struct msy_wc_call *call = update->call;
+    meshsync_status status = update_unname(call, &update->target, &update->named);
+    status = status == MESHSYNC_OK ? update_unname(call, &update->base, NULL) : status;
+    status = status == MESHSYNC_OK ? update_unname(call, &update->scan.files, NULL) : status;
+    status = status == MESHSYNC_OK ? msy_wc_fetch(update) : status;
+    msy_wc_cache_save(&update->cache);
+    if (status == MESHSYNC_OK) {
+        (void)msy_wc_report_version(call, &update->version, goal->heads);
+    }
+    return status;
+}
+
 static meshsync_status update_run(struct msy_wc_update *update, const struct msy_wc_goal *goal)
 {
     struct msy_wc_listing *listings[] = {&update->target, &update->base, &update->ancestor,
                                          &update->erased, &update->scan.files};
-    meshsync_status status = update_read_target(update, goal);
+    meshsync_status status = msy_wc_reuse_open(update);
+    status = status == MESHSYNC_OK ? update_read_target(update, goal) : status;
     status = status == MESHSYNC_OK ? update_read_base(update) : status;
     if (status == MESHSYNC_OK && goal->conflict != NULL) {
         status = update_merge_conflict(update, goal);
     }
     update_follow_git(update, goal);
     status = status == MESHSYNC_OK ? update_scan(update) : status;
+    if (status == MESHSYNC_OK && msy_wc_has_flag(update->call, MESHSYNC_WORKCOPY_FETCH)) {
+        return update_fetch(update, goal);
+    }
     status = status == MESHSYNC_OK ? update_protect_push(update, goal) : status;
     status = status == MESHSYNC_OK && update->merges ? update_refuse_traces(update) : status;
     if (status != MESHSYNC_OK) {
@@ -646,6 +664,7 @@ static meshsync_status update_run(struct msy_wc_update *update, const struct msy
     msy_wc_cache_save(&update->cache);
     if (status == MESHSYNC_OK && goal->is_last) {
         update_report(update, goal->heads);
+        msy_wc_reuse_finish(update);
     }
     return status;
 }
@@ -668,6 +687,7 @@ meshsync_status msy_wc_update(struct msy_wc_call *call, const struct msy_wc_goal
     update->staged_fd = -1;
     const meshsync_status status = update_run(update, goal);
     msy_fs_close(update->staged_fd);
+    msy_wc_reuse_close(update);
     msy_wc_plan_fini(update);
     msy_wc_scan_fini(&update->scan);
     msy_wc_cache_close(&update->cache);

@@ -4,6 +4,7 @@
 #ifndef MSY_WORKCOPY_UPDATE_H
 #define MSY_WORKCOPY_UPDATE_H
 
+#include "files/user_cache.h"
 #include "workcopy/confined.h"
 #include "workcopy/manifest.h"
 #include "workcopy/merge.h"
@@ -40,6 +41,19 @@ struct msy_wc_step {
     uint8_t levels;  /* Of the local file's hash tree, which a scan may not know. */
 };
 
+/* The local sources of files besides the node's store and the path itself. */
+struct msy_wc_reuse {
+    struct msy_ucache cache;
+    uint64_t erasures;
+    bool is_on;           /* Files may be added. */
+    bool uses_store;      /* They go into the store's cache, because the node is encrypted. */
+    bool keeps_downloads; /* The working copy is a job's, so it may not outlast the pull. */
+    bool has_opened, has_listed;
+    int failure;                  /* The first errno value for which a file was not added, or 0. */
+    int open_failure;             /* The one for which no file can be. */
+    struct msy_wc_listing others; /* Files of other working copies: an id in hex, and a path. */
+};
+
 struct msy_wc_update {
     struct msy_wc_call *call;
     const struct msy_wc_manifest *manifest;
@@ -65,6 +79,7 @@ struct msy_wc_update {
     uint32_t steps_count, steps_cap;
     uint64_t restored, deselected, own; /* Numbers of files, for the notes. */
     struct msy_wc_by_id *by_id;         /* One per local entry, or NULL. */
+    struct msy_wc_reuse reuse;
     int staged_fd;
     char scratch[PATH_MAX];
 };
@@ -101,7 +116,37 @@ const char *msy_wc_blame(const struct msy_wc_update *update, const struct msy_wc
 
 /* Gives each wanted file and link a durable name in .meshwork/NAME/staged. */
 meshsync_status msy_wc_stage(struct msy_wc_update *update);
+/* Names the bytes of a link's target, or of a file. */
+void msy_wc_fetched_name(const struct msy_wc_entry *entry, char name[MSY_WC_STAGED_NAME_BYTES]);
 void msy_wc_staged_name(const struct msy_wc_entry *entry, char name[MSY_WC_STAGED_NAME_BYTES]);
+
+/* ---- update_cache.c. An int result is 0 or an errno value. ---- */
+
+/* Also deletes what erasures have made obsolete. Always call msy_wc_reuse_close(). */
+meshsync_status msy_wc_reuse_open(struct msy_wc_update *update);
+void msy_wc_reuse_close(struct msy_wc_update *update);
+/* Implements `find` of struct msy_bulk_fetch. */
+const char *msy_wc_reuse_find(struct msy_wc_update *update, const struct msy_content_root *root,
+                              uint64_t *cursor);
+/* True if a local file, which is about to be replaced or removed, belongs in the cache. */
+bool msy_wc_reuse_wants(const struct msy_wc_update *update, const struct msy_wc_entry *local);
+/* Prepares for adding files. The next two functions do so too. */
+int msy_wc_reuse_begin(struct msy_wc_update *update);
+/* See msy_ucache_copy(). */
+int msy_wc_reuse_copy(struct msy_wc_update *update, const struct msy_content_root *root, int file,
+                      bool is_spare);
+/* Adds a file of the staging directory, and deletes it there in any case. */
+int msy_wc_reuse_move(struct msy_wc_update *update, const struct msy_content_root *root,
+                      const char *name);
+/* Ends a successful update: tells later jobs where its files are, and notes a useless cache. */
+void msy_wc_reuse_finish(struct msy_wc_update *update);
+/* Makes reuse.failure the call's. */
+meshsync_status msy_wc_reuse_fail(struct msy_wc_update *update);
+
+/* ---- update_fetch.c ---- */
+
+/* Brings the selected files of `target` into the cache, in place of planning and installing. */
+meshsync_status msy_wc_fetch(struct msy_wc_update *update);
 
 /* ---- update_install.c ---- */
 

@@ -11,12 +11,16 @@
 #include "fs/tree.h"
 #include "workcopy/update.h"
 
+#define INSTALL_OLD_NAME "old" /* In the staging directory. */
+
 struct install {
     struct msy_wc_update *update;
     struct msy_wc_confined at;
     struct msy_wc_step *step;
     struct msy_wc_sides sides;
     struct stat found; /* The current entry. */
+    bool has_old;      /* INSTALL_OLD_NAME has its bytes. */
+    int old_file;      /* Or else this, unless it is -1. */
 };
 
 static meshsync_status install_refuse(const struct install *install, const char *path,
@@ -181,6 +185,44 @@ static meshsync_status install_check_step(struct install *install)
 
 /* ---- Installing ---- */
 
+/* Keeps the current entry's bytes within reach, so that one rename can still replace it. They enter
+ * the cache only afterwards, which thus never has a hard link to a working file. */
+static void install_hold_old(struct install *install)
+{
+    const struct msy_wc_entry *local = install->sides.local;
+    const struct msy_wc_confined *at = &install->at;
+    const int staged_fd = install->update->staged_fd;
+    if (!msy_wc_reuse_wants(install->update, local)) {
+        return;
+    }
+    (void)unlinkat(staged_fd, INSTALL_OLD_NAME, 0);
+    if (local->kind == MSY_CONTENT_SYMLINK) {
+        const int fd =
+            openat(staged_fd, INSTALL_OLD_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        install->has_old = fd >= 0 && msy_fs_write(fd, local->data) == 0;
+        msy_fs_close(fd);
+    } else if (S_ISREG(install->found.st_mode)) {
+        install->has_old = linkat(at->fd, at->name, staged_fd, INSTALL_OLD_NAME, 0) == 0;
+        install->old_file =
+            install->has_old ? -1 : msy_fs_open_user(at->fd, at->name, O_RDONLY | O_NOFOLLOW);
+    }
+}
+
+static void install_release_old(struct install *install, bool is_replaced)
+{
+    struct msy_wc_update *update = install->update;
+    if (install->has_old && is_replaced) {
+        (void)msy_wc_reuse_move(update, &install->sides.local->root, INSTALL_OLD_NAME);
+    } else if (install->has_old) {
+        (void)unlinkat(update->staged_fd, INSTALL_OLD_NAME, 0);
+    } else if (install->old_file >= 0 && is_replaced) {
+        (void)msy_wc_reuse_copy(update, &install->sides.local->root, install->old_file, false);
+    }
+    msy_fs_close(install->old_file);
+    install->has_old = false;
+    install->old_file = -1;
+}
+
 static meshsync_status install_remove(struct install *install)
 {
     const struct msy_wc_sides *sides = &install->sides;
@@ -190,8 +232,13 @@ static meshsync_status install_remove(struct install *install)
     meshsync_status status =
         install_check(install, msy_wc_confined_seek(&install->at, sides->path, false));
     status = status == MESHSYNC_OK ? install_recheck(install) : status;
-    return status == MESHSYNC_OK ? install_check(install, msy_wc_confined_unlink(&install->at, 0))
-                                 : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    install_hold_old(install);
+    const int failure = msy_wc_confined_unlink(&install->at, 0);
+    install_release_old(install, failure == 0);
+    return install_check(install, failure);
 }
 
 /* Sets *failure if only the rename fails. */
@@ -211,6 +258,9 @@ static meshsync_status install_move(struct install *install, int from_fd, const 
         (void)fchmodat(from_fd, from, mode | (wanted->is_executable ? (mode & 0444) >> 2 : 0), 0);
     }
     struct stat staged;
+    if (replaces) {
+        install_hold_old(install);
+    }
     *failure = fstatat(from_fd, from, &staged, AT_SYMLINK_NOFOLLOW) == 0
                    ? msy_wc_confined_put(&install->at, from_fd, from, replaces)
                    : errno;
@@ -221,6 +271,7 @@ static meshsync_status install_move(struct install *install, int from_fd, const 
                                    msy_key_name(msy_wc_name_of(install->update, wanted->path)),
                                    &install->found, wanted->root.id);
     }
+    install_release_old(install, *failure == 0);
     return MESHSYNC_OK;
 }
 
@@ -289,7 +340,7 @@ static meshsync_status install_run(struct msy_wc_update *update, const install_p
     install->at.place = &call->place;
     install->at.follows_root = update->follows_root;
     install->at.avoids_nodes = *passes == install_check_step;
-    install->at.fd = -1;
+    install->at.fd = install->old_file = -1;
     for (; *passes != NULL; passes++) {
         for (uint32_t i = 0; status == MESHSYNC_OK && i < update->steps_count; i++) {
             install->step = &update->steps[i];

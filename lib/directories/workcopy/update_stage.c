@@ -37,6 +37,17 @@ void msy_wc_staged_name(const struct msy_wc_entry *entry, char name[MSY_WC_STAGE
     stage_name(entry, entry->kind == MSY_CONTENT_SYMLINK, name);
 }
 
+void msy_wc_fetched_name(const struct msy_wc_entry *entry, char name[MSY_WC_STAGED_NAME_BYTES])
+{
+    stage_name(entry, false, name);
+}
+
+static const char *stage_find(void *user, const struct msy_content_root *root, uint64_t *cursor)
+{
+    const struct stage *stage = user;
+    return msy_wc_reuse_find(stage->update, root, cursor);
+}
+
 static meshsync_status stage_describe(void *user, uint64_t index, struct msy_bulk_file *file)
 {
     const struct stage *stage = user;
@@ -135,8 +146,11 @@ static meshsync_status stage_fetch(struct stage *stage, uint32_t count)
                                               .progress = stage_progress,
                                               .user = stage,
                                               .stall_ms = call->options.timeout_ms};
-    struct msy_bulk_fetch fetch = {
-        .dir_fd = stage->update->staged_fd, .count = count, .get = stage_describe, .user = stage};
+    struct msy_bulk_fetch fetch = {.dir_fd = stage->update->staged_fd,
+                                   .count = count,
+                                   .get = stage_describe,
+                                   .find = stage_find,
+                                   .user = stage};
     meshsync_error cause = {0};
     fetch.packs = stage->update->summarized != NULL ? stage->update->summarized->packs : NULL;
     msy_wc_phase(call, MESHSYNC_WORKCOPY_FETCHING);
@@ -194,6 +208,19 @@ static meshsync_status stage_link(struct msy_wc_update *update, const struct msy
                         : msy_fs_fail(call->shown, failure, "cannot create a link", call->error);
 }
 
+static meshsync_status stage_keep(struct msy_wc_update *update, const struct msy_wc_entry *entry)
+{
+    char name[MSY_WC_STAGED_NAME_BYTES];
+    if (!update->reuse.keeps_downloads || entry->root.size <= MSY_CONTENT_INLINE_BYTES_MAX) {
+        return MESHSYNC_OK;
+    }
+    stage_name(entry, false, name);
+    const int fd = openat(update->staged_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    (void)(fd >= 0 && msy_wc_reuse_copy(update, &entry->root, fd, false) == 0);
+    msy_fs_close(fd);
+    return msy_wc_tick(update->call);
+}
+
 meshsync_status msy_wc_stage(struct msy_wc_update *update)
 {
     struct msy_wc_call *call = update->call;
@@ -227,6 +254,7 @@ meshsync_status msy_wc_stage(struct msy_wc_update *update)
         if (sides.wanted->kind == MSY_CONTENT_SYMLINK) {
             status = stage_link(update, sides.wanted);
         }
+        status = status == MESHSYNC_OK ? stage_keep(update, sides.wanted) : status;
     }
     msy_free(call->alloc, stage.steps, update->steps_count * sizeof *stage.steps);
     return status;

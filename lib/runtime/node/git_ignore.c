@@ -40,7 +40,7 @@ static const char *const git_node_patterns[] = {
     "/addresses.txt", "/addresses.txt.*", "/commit.address", "/commit.sock", "/control.sock",
     "/cold.backup*", "/cold.expected", "/cold.url*", "/content.limit*", "/erasures", "/outlook",
     "/outlook.new", "/relay-ticket-" GIT_HEX4 "*", "/repaired", "/restored", "/succession",
-    "/bundle.receipts*", "/cold.lock", "/scrubbed", "/workcopy.lock",
+    "/bundle.receipts*", "/cold.lock", "/scrubbed", "/workcopy.lock", "/caches.list",
     "/format.0.3", "/format.inherited", /* Release 0.5 may have left these. */
     "/envelope-" GIT_ID, "/work-" GIT_ID,
     GIT_CONTENTS("/content/"), GIT_STORE("/folders/"), "/frozen/*-" GIT_ID, "/frozen/.meshsync-*",

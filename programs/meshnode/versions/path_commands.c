@@ -28,6 +28,7 @@ static const struct {
                   {CLI_OPT_MERGE, MESHSYNC_WORKCOPY_MERGE},
                   {CLI_OPT_ALLOW_ERASED, MESHSYNC_WORKCOPY_ALLOW_ERASED},
                   {CLI_OPT_NO_FILES, MESHSYNC_WORKCOPY_NO_FILES},
+                  {CLI_OPT_FETCH, MESHSYNC_WORKCOPY_FETCH},
                   {CLI_OPT_DRY_RUN, MESHSYNC_WORKCOPY_DRY_RUN},
                   {CLI_OPT_OFFLINE, MESHSYNC_WORKCOPY_OFFLINE},
                   {CLI_OPT_APPROVE, MESHSYNC_WORKCOPY_APPROVE},
@@ -117,6 +118,10 @@ int path_begin(struct path_call *call, struct cli_context *ctx, const char *path
                                        .message = cli_text(args, CLI_OPT_MESSAGE),
                                        .progress = path_progress,
                                        .user = call}};
+    if (options->at != NULL && cli_given(args, CLI_OPT_FETCH)) {
+        return cli_usage(ctx, "give either --at or --fetch");
+    }
+    options->at = options->at != NULL ? options->at : cli_text(args, CLI_OPT_FETCH);
     call->path = path_expand(path, &call->expanded);
     options->to = path_expand(cli_text(args, CLI_OPT_TO_STORAGE), &call->to);
     options->storage = path_expand(cli_text(args, CLI_OPT_STORAGE), &call->storage);

@@ -284,6 +284,15 @@ static void report_summary(struct cli_context *ctx, const char *verb,
     }
 }
 
+static void report_fetched(struct cli_context *ctx, const meshsync_workcopy_report *report)
+{
+    char label[REPORT_LABEL_BYTES];
+    char text[2][32];
+    io_printf(&ctx->io, "%s has %s in the cache: %s added (%s)\n", report->path,
+              report->versions_count > 0 ? report_label(report->versions[0], label) : "the version",
+              group_digits(report->added, text[0]), show_bytes(report->bytes, text[1]));
+}
+
 static void report_pruned(struct cli_context *ctx, const meshsync_workcopy_report *report)
 {
     char size[32];
@@ -304,7 +313,13 @@ int path_report_print(struct cli_context *ctx, enum path_report_kind kind,
     case PATH_REPORT_PUSH:
         report_summary(ctx, report->created != 0 ? "is pushed as" : "is already pushed as", report);
         break;
-    case PATH_REPORT_PULL: report_summary(ctx, "is at", report); break;
+    case PATH_REPORT_PULL:
+        if (cli_given(&ctx->args, CLI_OPT_FETCH)) {
+            report_fetched(ctx, report);
+        } else {
+            report_summary(ctx, "is at", report);
+        }
+        break;
     case PATH_REPORT_STATUS:
         report_summary(ctx, "is based on", report);
         report_files(ctx, report);
