@@ -187,3 +187,18 @@ def test_fsspec_follows_the_pin_or_else_main(node):
             change()
     fs.erase("d/files/a")
     assert not fs.exists("d@v1/files/a")
+
+
+def test_a_fetch_fills_the_cache(tmp_path, monkeypatch):
+    monkeypatch.setenv("MESHNODE_CACHE", str(tmp_path / "cache"))
+    monkeypatch.delenv("MESHNODE_CACHE_SIZE")
+    old, new = {"a": bytes(range(200))}, {"a": b"2" * 200}
+    push(old, tag="v1", to="disk")
+    push(new)
+    assert ms.pull("d", at="v1", fetch=True).added == 1
+    assert tree("d") == new
+    shutil.rmtree("disk")
+    ms.pull("d", at="v1", offline=True)
+    assert tree("d") == old
+    ms.pull("d", at="main", offline=True)
+    assert tree("d") == new
