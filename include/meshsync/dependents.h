@@ -59,7 +59,8 @@ meshsync_erasure_copies(meshsync_space *space, const meshsync_erasure *erasure,
 
 /**
  * Erase like meshsync_erase(), and list the copies that remain. The node keeps the list, because
- * it cannot search for values that are destroyed. The callback also runs if the erasure fails.
+ * it cannot search for values that are destroyed. The callback also runs if the erasure fails. A
+ * copy under another key leaves the erasure pending, with MESHSYNC_HELD_BY_COPY.
  *
  * Besides the kinds of meshsync_erasure_copies(), "file" is a file in a pushed path, or the source
  * or a clone of a share, "report" the roll-out reports of readers, and "unsearched" a search that

@@ -301,6 +301,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_sync(meshsync_sp
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_TIMEOUT  Too few nodes keep the files, or @p error names a node that has not
  *                             installed them.
+ * @retval MESHSYNC_E_STATE    With MESHSYNC_REASON_FOLDER_INCOMPLETE, a receive-only folder has a
+ *                             file that no peer gets.
  * @threads Any. Blocks on peers.
  * @since 0.6
  */

@@ -4846,7 +4846,7 @@ unsafe extern "C" {
     pub fn meshsync_cache_select(table: *mut meshsync_table, columns: *const *const c_char, columns_count: usize, error: *mut meshsync_error) -> meshsync_status;
     /// List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys the values to compare. The kinds are "branch", "copy", "dropped", "profile", "link", "letter", "published", "source" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
     pub fn meshsync_erasure_copies(space: *mut meshsync_space, erasure: *const meshsync_erasure, options: *const meshsync_dependents_options, error: *mut meshsync_error) -> meshsync_status;
-    /// Erase like meshsync_erase(), and list the copies that remain. The node keeps the list, because it cannot search for values that are destroyed. The callback also runs if the erasure fails.
+    /// Erase like meshsync_erase(), and list the copies that remain. The node keeps the list, because it cannot search for values that are destroyed. The callback also runs if the erasure fails. A copy under another key leaves the erasure pending, with MESHSYNC_HELD_BY_COPY.
     pub fn meshsync_erase_with_copies(space: *mut meshsync_space, erasure: *const meshsync_erasure, options: *const meshsync_dependents_options, report: *mut meshsync_erase_report, error: *mut meshsync_error) -> meshsync_status;
     /// Get the version whose table encodes the typed keys of an erasure. For a table that was dropped, that is its last readable version.
     pub fn meshsync_erasure_key_version(space: *mut meshsync_space, collection: *const c_char, version: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
