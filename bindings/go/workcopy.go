@@ -99,12 +99,12 @@ type PathReport struct {
 	Err                      error
 }
 
-// pathRemedies names the fields of PathOptions in place of the flags of meshnode.
-var pathRemedies = strings.NewReplacer(" --force", " Force", " --merge", " Merge", " --at", " At",
-	" --only", " Only", " --tag", " Tag", " --detach", " Detach", " --copy-links", " CopyLinks",
-	" --allow-erased", " AllowErased", " --approve", " Approve", " --offline", " Offline",
-	" --peer", " Peers", " --to", " To", " --storage", " Storage", " --grace", " Grace",
-	" --no-files", " NoFiles", " --replace-unpulled", " ReplaceUnpulled")
+// pathRemedies names the fields of PathOptions in place of the library's options.
+var pathRemedies = strings.NewReplacer("`force`", "Force", "`merge`", "Merge", "`at`", "At",
+	"`only`", "Only", "`tag`", "Tag", "`detach`", "Detach", "`copy_links`", "CopyLinks",
+	"`allow_erased`", "AllowErased", "`approve`", "Approve", "`offline`", "Offline",
+	"`peers`", "Peers", "`to`", "To", "`storage`", "Storage", "`grace`", "Grace",
+	"`no_files`", "NoFiles", "`replace_unpulled`", "ReplaceUnpulled")
 
 func copyItems[From, To any](items *From, count int, convert func(From) To) (all []To) {
 	for _, item := range unsafe.Slice(items, count) {

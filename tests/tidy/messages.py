@@ -9,6 +9,7 @@ nothing, or the Pulsar driver, whose client reports chunks and cursors only in i
 
 import re
 from collections.abc import Iterator
+from pathlib import Path
 
 PRODUCT = ("include/", "lib/", "programs/", "bindings/")
 TESTS = re.compile(r"/tests/|_test\.go$")
@@ -88,3 +89,27 @@ def complaints(path: str, text: str) -> Iterator[tuple[int, str]]:
         yield 1, "a search of a message is gone: lower its number in tests/tidy/messages.py"
     if len(offsets) > allowed:
         yield from ((text.count("\n", 0, offset) + 1, ADVICE) for offset in offsets)
+
+
+# The modules whose messages must suit a caller in any language.
+NEUTRAL = ("lib/directories/workcopy/",)
+C_TEXT = re.compile(r"""/\*.*?\*/|'(?:\\.|[^'\\\n])'|(?:"(?:\\.|[^"\\\n])*"\s*)+""", re.DOTALL)
+
+
+def command_lines(path: str, text: str) -> Iterator[tuple[int, str]]:
+    """Find sentences that name meshnode or a flag, and options that meshnode cannot restate."""
+    if not path.startswith(NEUTRAL):
+        return
+    table = (Path(__file__).parents[2] / "lib/tables/reader/remedies.c").read_text("utf-8")
+    for found in C_TEXT.finditer(text):
+        sentence = re.sub(r"'git [^']*'", "", re.sub(r'"\s+"', "", found[0])).rstrip()
+        number = text.count("\n", 0, found.start()) + 1
+        # The other literals are arguments for Git, or comments in files.
+        if not re.match('"(?!#|--format=).* ', sentence):
+            continue
+        if re.search(r"(?<![\w-])--[a-z]|meshnode ", sentence):
+            yield number, ("a message names a flag or a command: write an option as `name`, and "
+                           "restate the remedy for meshnode in remedies.c")
+        for option in re.findall(r"`\w+`", sentence):
+            if f'"{option}"' not in table:
+                yield number, f"{option} has no row in remedies.c"

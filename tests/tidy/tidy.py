@@ -423,6 +423,12 @@ def message_searches(source, paths):
 
 
 @gate
+def message_flags(source, paths):
+    del paths
+    yield from messages.command_lines(source.path, source.text)
+
+
+@gate
 def retired_terms(source, paths):
     del paths
     yield from terms.retired(source.path, source.text)

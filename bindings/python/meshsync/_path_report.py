@@ -11,10 +11,9 @@ from typing import Any, NamedTuple
 from ._errors import of_status
 
 _CHANGES = ("added", "modified", "removed", "conflict", "erased", "outside", "withheld")
-_SWITCH = re.compile(r"(?<![\w/-])--(force|merge|detach|copy-links|allow-erased|approve|offline"
-                     r"|no-files|replace-unpulled)\b")
-_VALUED = re.compile(r"(?<![\w/-])--(at|only|tag|peer|to|storage|grace)\b"
-                     r"(?: '?(main|push-\w+|\*\*)'?)?")
+_SWITCH = re.compile(r"`(force|merge|detach|copy_links|allow_erased|approve|offline|no_files"
+                     r"|replace_unpulled|fetch|lines)`")
+_VALUED = re.compile(r"`(at|only|tag|peers|to|storage|grace)`(?: '?(main|push-\w+|\*\*)'?)?")
 _EPOCH = datetime.fromtimestamp(0, UTC)
 
 
@@ -83,10 +82,9 @@ def _text(data: bytes) -> str:
 
 
 def _in_python(message: bytes) -> str:
-    """Replace the flags of meshnode with keyword arguments."""
-    text = _SWITCH.sub(lambda found: found[1].replace("-", "_") + "=True", _text(message))
-    return _VALUED.sub(lambda found: found[1].replace("peer", "peers")
-                       + (f'="{found[2]}"' if found[2] else "="), text)
+    """Write the library's names of options as keyword arguments."""
+    text = _SWITCH.sub(r"\1=True", _text(message))
+    return _VALUED.sub(lambda found: found[1] + (f'="{found[2]}"' if found[2] else "="), text)
 
 
 def error_of(code: int, name: str, errno: int, message: bytes, reason: int) -> BaseException:

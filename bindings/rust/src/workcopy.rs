@@ -201,12 +201,12 @@ impl From<Failure> for Error {
     }
 }
 
-/// Names the fields of [`Options`] in place of the flags of `meshnode`.
+/// Names the fields of [`Options`] in place of the library's options.
 fn in_rust(message: String) -> String {
-    let flags = "force merge at only tag detach copy-links allow-erased approve offline to storage \
-                 grace no-files replace-unpulled";
-    flags.split(' ').fold(message.replace(" --peer", " Options::peers"), |message, flag| {
-        message.replace(&format!(" --{flag}"), &format!(" Options::{}", flag.replace('-', "_")))
+    let names = "force merge at only tag detach copy_links allow_erased approve offline to storage \
+                 grace no_files replace_unpulled peers";
+    names.split(' ').fold(message, |message, name| {
+        message.replace(&format!("`{name}`"), &format!("Options::{name}"))
     })
 }
 

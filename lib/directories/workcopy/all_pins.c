@@ -127,7 +127,7 @@ static meshsync_status pins_select(struct msy_wc_call *call, const void *argumen
     /* In release 0.5, the same call spared the paths outside the current directory. */
     return has_outer && msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE)
                ? msy_fail(call->error, MESHSYNC_E_INVALID,
-                          "with --force, this would discard work outside the current directory; "
+                          "with `force`, this would discard work outside the current directory; "
                           "name the paths, or go to the top of the Git work tree")
                : MESHSYNC_OK;
 }

@@ -98,7 +98,7 @@ meshsync_status msy_wc_only_format(struct msy_wc_call *call, char only[MSY_WC_ON
         if (added == 0 || added >= CALL_PATTERN_BYTES_MAX || strchr(pattern, '\n') != NULL ||
             len + added + 2 > MSY_WC_ONLY_BYTES_MAX) {
             return msy_fail(call->error, MESHSYNC_E_INVALID,
-                            "a pattern of --only is empty, is too long or has a line break");
+                            "a pattern of `only` is empty, is too long or has a line break");
         }
         len += (size_t)snprintf(only + len, added + 2, "%s\n", pattern);
         is_all = is_all || strcmp(pattern, "**") == 0;

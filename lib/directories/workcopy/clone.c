@@ -133,8 +133,8 @@ static meshsync_status clone_join(struct clone *clone, const char *text)
             }
         }
         if (info.joined != 0 && (clone->ticket.role & ~info.rights & MESHSYNC_ACTION_WRITE) != 0) {
-            msy_wc_note(call, "this device stays a reader; the sharer can change that with "
-                              "'meshnode access grant'");
+            msy_wc_note(call, "this device stays a reader; the sharer can change that by granting "
+                              "it the role pusher");
         }
     }
     /* No data has arrived yet if an earlier clone was killed here. */
@@ -191,7 +191,7 @@ static meshsync_status clone_pull(struct clone *clone)
     return at == call->options.at || strcmp(clone->manifest.format, MSY_WC_FORMAT) == 0
                ? msy_wc_pull_to(call, &clone->manifest, at)
                : msy_fail(call->error, MESHSYNC_E_INVALID,
-                          "this ticket is for a live share; choose one of its tags with --at");
+                          "this ticket is for a live share; choose one of its tags with `at`");
 }
 
 static meshsync_status clone_learn_space(struct clone *clone)

@@ -100,7 +100,7 @@ static void compare_advise(const struct comparison *comparison, bool is_detached
         msy_wc_note(call, "the node lacks this version, as after a restore; a pull looks for it");
     } else if (latest[0] != '\0' && strcmp(latest, state->base.name) != 0 && !is_detached &&
                !call->place.is_in_git) {
-        msy_wc_note(call, "a newer version exists, %s; pull with --at main to get it", latest);
+        msy_wc_note(call, "a newer version exists, %s; pull with `at` main to get it", latest);
     }
     if (call->space != NULL && msy_wc_has_backlog(call) && !msy_wc_is_keeper(call)) {
         msy_wc_note(call,

@@ -133,7 +133,7 @@ static meshsync_status patch_select(struct patch *patch)
                ? status
                : msy_fail(call->error, MESHSYNC_E_LIMIT,
                           "comparing the lines of %s would read more than 512 MiB; select the text "
-                          "files with --only",
+                          "files with `only`",
                           call->shown);
 }
 

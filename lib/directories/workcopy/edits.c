@@ -40,7 +40,7 @@ static meshsync_status edits_select(struct msy_wc_call *call, struct msy_wc_edit
         status = entry != NULL ? msy_wc_listing_add(call, selected, entry) : status;
     }
     if (status == MESHSYNC_OK && !matches) {
-        return msy_fail(call->error, MESHSYNC_E_INVALID, "--only matches no file in %s",
+        return msy_fail(call->error, MESHSYNC_E_INVALID, "`only` matches no file in %s",
                         call->shown);
     }
     return status == MESHSYNC_OK ? msy_wc_listing_finish(call, selected) : status;
@@ -87,7 +87,7 @@ meshsync_status msy_wc_edits_find(struct msy_wc_call *call, struct msy_wc_edits 
         msy_wc_listing_at(&scan->withheld, 0, &entry);
         edits_note(call, scan->withheld.count, msy_wc_show(entry.path, shown),
                    "files that were ignored until a pull changed " MSY_WC_IGNORE_FILE
-                   " need a push with --approve");
+                   " need a push with `approve`");
     }
     edits->files.is_file = scan->files.is_file;
     if (edits->only[0] == '\0' && call->record.state.only[0] == '\0') {

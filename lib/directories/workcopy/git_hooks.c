@@ -63,12 +63,13 @@ static meshsync_status hooks_check_backlog(void *user, const char *top, const ch
         return msy_fs_fail(call->shown, failure, "reading its record", call->error);
     }
     const bool is_here = top == parent;
-    return !is_listed ? MESHSYNC_OK
-                      : msy_fail(call->error, MESHSYNC_E_STATE,
-                                 "version %.32s of %s is only on this machine; deliver it with "
-                                 "'meshnode push'%s%s",
-                                 id, call->shown, is_here ? "" : " in ",
-                                 is_here ? "" : msy_wc_show(top, shown));
+    return !is_listed
+               ? MESHSYNC_OK
+               : msy_fail(
+                     call->error, MESHSYNC_E_STATE,
+                     "version %.32s of %s is only on this machine; deliver it by pushing it%s%s",
+                     id, call->shown, is_here ? "" : " in ",
+                     is_here ? "" : msy_wc_show(top, shown));
 }
 
 static meshsync_status hooks_check_version(struct msy_wc_call *call)

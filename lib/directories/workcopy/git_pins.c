@@ -192,7 +192,7 @@ static meshsync_status pins_add_remote(struct pins *pins, const char *remote)
     msy_wc_note(pins->call, "%s", pins->call->error->message);
     return msy_fail(pins->call->error, MESHSYNC_E_UNREACHABLE,
                     "the Git remote '%s' cannot be read; make 'git fetch' work without a prompt, "
-                    "or trust the last fetch with --offline",
+                    "or trust the last fetch with `offline`",
                     msy_wc_show(remote, shown));
 }
 

@@ -31,7 +31,7 @@ meshsync_status msy_wc_refuse_lfs_pointer(struct msy_wc_call *call, int file,
     return lfs_is_pointer(text)
                ? msy_fail(call->error, MESHSYNC_E_REFUSED,
                           "%s is a Git LFS pointer and not the data, so nothing was pushed; run "
-                          "'git lfs pull' first, or push with --approve to record pointers",
+                          "'git lfs pull' first, or push with `approve` to record pointers",
                           msy_wc_show(entry->path, shown))
                : MESHSYNC_OK;
 }

@@ -84,13 +84,13 @@ meshsync_status msy_wc_merge_listings(struct msy_wc_call *call, const struct msy
     if (status == MESHSYNC_OK && files.count > 0) {
         return msy_fail(call->error, MESHSYNC_E_CONFLICT,
                         "'%s' has files that both sides changed ('%s'%s); copy yours elsewhere, "
-                        "and pull with --merge --force to take theirs",
+                        "and pull with `merge` `force` to take theirs",
                         call->shown, files.first, more);
     }
     if (status == MESHSYNC_OK && shapes.count > 0) {
         return msy_fail(call->error, MESHSYNC_E_CONFLICT,
                         "cannot merge '%s': '%s' is a file on one side and a directory on the "
-                        "other; rename it there, or choose one side with --at",
+                        "other; rename it there, or choose one side with `at`",
                         call->shown, shapes.first);
     }
     return status == MESHSYNC_OK ? msy_wc_listing_finish(call, result) : status;
@@ -123,7 +123,7 @@ meshsync_status msy_wc_conflict_read(struct msy_wc_call *call, struct msy_wc_con
           strcmp(conflict->theirs.version.name, call->pin.other) != 0))) {
         return msy_fail(call->error, MESHSYNC_E_CONFLICT,
                         "the pin '%s.mesh' has the markers of a conflict that Git's index lacks; "
-                        "restore that with 'git checkout --merge', or choose a version with --at",
+                        "restore that with 'git checkout --merge', or choose a version with `at`",
                         call->shown);
     }
     if (status != MESHSYNC_OK) {
@@ -152,7 +152,7 @@ static meshsync_status merge_read_version(struct msy_wc_call *call, const char *
     if (status == MESHSYNC_E_FORGOTTEN) {
         return msy_fail(call->error, status,
                         "cannot merge '%s' without the pruned version %.21s; choose one side with "
-                        "--at, and add the other's changes by hand",
+                        "`at`, and add the other's changes by hand",
                         call->shown, id);
     }
     return status == MESHSYNC_OK ? msy_wc_version_files(call, &version, listing, &is_exact)

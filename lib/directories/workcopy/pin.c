@@ -211,7 +211,7 @@ meshsync_status msy_wc_pin_parse(meshsync_bytes text, const char *shown, struct 
     return !parser.has_conflict ? MESHSYNC_OK
                                 : msy_fail(error, MESHSYNC_E_CONFLICT,
                                            "the pin '%s.mesh' has a Git conflict; keep one side, "
-                                           "or combine both by pulling with --merge, and then push",
+                                           "or combine both by pulling with `merge`, and then push",
                                            shown);
 }
 

@@ -94,7 +94,7 @@ static meshsync_status joining_list(struct joining *joining)
     if (status == MESHSYNC_OK && (files->count == 0 || (files->is_file && files->count > 1) ||
                                   files->is_file != sides[JOINING_THEIRS].is_file)) {
         return msy_fail(call->error, MESHSYNC_E_CONFLICT,
-                        "merging %s gives nothing that could be pushed; choose one side with --at",
+                        "merging %s gives nothing that could be pushed; choose one side with `at`",
                         call->shown);
     }
     return status;

@@ -280,7 +280,7 @@ meshsync_status msy_wc_refuse_part(const struct msy_wc_place *place, const char 
                    msy_wc_find_outer(place, outer)
                ? msy_fail(error, MESHSYNC_E_INVALID,
                           "'%s' is a part of the pushed path '%s'; %s that path, and select files "
-                          "with --only",
+                          "with `only`",
                           place->shown, outer, verb)
                : MESHSYNC_OK;
 }

@@ -66,15 +66,16 @@ meshsync_status msy_wc_pull_begin(struct msy_wc_call *call, struct msy_wc_manife
         return call->error->status;
     }
     if (status == MESHSYNC_E_NOT_FOUND && !call->has_synced) {
-        return msy_fail(call->error, MESHSYNC_E_TIMEOUT,
-                        "cannot reach the sharer%s%.60s; check that 'meshnode share' runs and that "
-                        "no firewall blocks it, or give another address with --peer",
-                        call->pin.addresses_count > 0 ? " at " : "", call->pin.addresses[0]);
+        return msy_fail(
+            call->error, MESHSYNC_E_TIMEOUT,
+            "cannot reach the sharer%s%.60s; check that the path is being shared and that "
+            "no firewall blocks it, or give another address with `peers`",
+            call->pin.addresses_count > 0 ? " at " : "", call->pin.addresses[0]);
     }
     if (status == MESHSYNC_OK && strcmp(manifest->format, MSY_WC_FORMAT) != 0 &&
         strcmp(manifest->format, "folder") != 0 && strcmp(manifest->format, "file") != 0) {
         return msy_fail(call->error, MESHSYNC_E_UNSUPPORTED,
-                        "this share is no directory or file; run 'meshnode clone' without --at");
+                        "this share is no directory or file; clone it without naming a version");
     }
     return status == MESHSYNC_OK ? msy_wc_storage_announce(call) : status;
 }
@@ -120,7 +121,7 @@ static meshsync_status pull_merge_markers(struct pull *pull)
     if (!msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE)) {
         return msy_fail(call->error, MESHSYNC_E_CONFLICT,
                         "the pin '%s.mesh' has a Git conflict; keep one side, or combine both by "
-                        "pulling with --merge, and then push",
+                        "pulling with `merge`, and then push",
                         call->shown);
     }
     if (strcmp(base, call->pin.other) != 0 && strcmp(base, ours) != 0) {
@@ -162,7 +163,7 @@ static meshsync_status pull_refuse_heads(struct msy_wc_call *call, const struct 
                ? status
                : msy_fail(call->error, status,
                           "'%s' has several latest versions that nobody has merged yet; choose "
-                          "one, with --at %s or --at %s",
+                          "one, with `at` %s or `at` %s",
                           call->shown, heads->ids[0], heads->ids[1]);
 }
 
@@ -181,7 +182,7 @@ static meshsync_status pull_check_latest(struct msy_wc_call *call, const char *a
     char shown[MSY_WC_SHOWN_BYTES];
     return msy_fail(call->error, MESHSYNC_E_TIMEOUT,
                     "no other machine has answered, so \"%s\" of '%s' may be unknown or outdated "
-                    "here; check that 'meshnode share' runs, or give an address with --peer",
+                    "here; check that the path is being shared, or give an address with `peers`",
                     msy_wc_show(at, shown), call->shown);
 }
 
@@ -192,7 +193,7 @@ static meshsync_status pull_choose(struct pull *pull, const char *at)
     if (at != NULL && !msy_wc_is_id(msy_key_name(at)) && pull->goal.summarized == NULL &&
         pull_check_latest(call, at) != MESHSYNC_OK) {
         msy_wc_note(
-            call, "--offline looks for \"%.100s\" among the versions that this machine knows", at);
+            call, "`offline` looks for \"%.100s\" among the versions that this machine knows", at);
         return call->error->status;
     }
     if (is_main && pull->heads.count > 1) {
@@ -222,7 +223,7 @@ static void pull_mention_others(struct pull *pull, const char *at)
     const char *base = call->record.state.base.name;
     char ancestor[MSY_WC_ID_BYTES];
     if (heads->count > 1 && pull->sides_count == 0) {
-        msy_wc_note(call, "%s and %s were pushed independently; --at main --merge combines them",
+        msy_wc_note(call, "%s and %s were pushed independently; `at` main `merge` combines them",
                     heads->ids[0], heads->ids[1]);
     } else if (heads->count == 1 && at == NULL && pull->sides_count == 0 &&
                strcmp(heads->main, base) != 0 &&
@@ -230,7 +231,7 @@ static void pull_mention_others(struct pull *pull, const char *at)
                     ? pull->goal.summarized->is_behind
                     : msy_wc_ancestor(call, &base, 1, heads->main, ancestor) != MESHSYNC_OK ||
                           strcmp(ancestor, heads->main) != 0)) {
-        msy_wc_note(call, "the newer version %s exists; pull with --at main to get and pin it",
+        msy_wc_note(call, "the newer version %s exists; pull with `at` main to get and pin it",
                     heads->main);
     }
 }

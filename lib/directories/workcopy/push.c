@@ -71,7 +71,7 @@ static meshsync_status push_check_place(struct msy_wc_call *call, const char *pa
         msy_wc_has_flag(call, MESHSYNC_WORKCOPY_DETACH) &&
         msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE)) {
         status = msy_fail(call->error, MESHSYNC_E_INVALID,
-                          "--force replaces main, and --detach leaves it alone; choose one");
+                          "`force` replaces main, and `detach` leaves it alone; choose one");
     }
     status = status == MESHSYNC_OK ? msy_wc_refuse_synced(call) : status;
     status = status == MESHSYNC_OK ? msy_wc_refuse_part(place, "push", call->error) : status;
@@ -105,8 +105,8 @@ static meshsync_status push_check_space(struct msy_wc_call *call)
     }
     if (status == MESHSYNC_OK && (info.rights & PUSH_RIGHTS) != PUSH_RIGHTS) {
         return msy_fail(call->error, MESHSYNC_E_REFUSED,
-                        "this machine may read %s, but may not push it; ask its owner to run "
-                        "'meshnode access grant PATH DEVICE pusher'",
+                        "this machine may read %s, but may not push it; ask its owner to grant it "
+                        "the role pusher",
                         call->shown);
     }
     return status;
@@ -139,7 +139,7 @@ static meshsync_status push_check_tier(struct msy_wc_call *call)
                ? MESHSYNC_OK
                : msy_fail(call->error, MESHSYNC_E_REFUSED,
                           "no recovery key could restore %s from this node's cold tier; give it a "
-                          "storage with --to s3://BUCKET/PREFIX, which may be in the same bucket",
+                          "storage with `to` s3://BUCKET/PREFIX, which may be in the same bucket",
                           call->shown);
 }
 
@@ -171,7 +171,7 @@ static meshsync_status push_open(struct msy_wc_call *call)
         return call->options.storage == NULL
                    ? MESHSYNC_OK
                    : msy_fail(call->error, MESHSYNC_E_INVALID,
-                              "%s has no storage yet; give it one with --to", call->shown);
+                              "%s has no storage yet; give it one with `to`", call->shown);
     }
     if (status == MESHSYNC_E_NOT_FOUND) {
         msy_wc_note(call, "to start a new history of %s instead, delete its pin and push again",
@@ -182,7 +182,7 @@ static meshsync_status push_open(struct msy_wc_call *call)
     status = status == MESHSYNC_OK ? push_check_tier(call) : status;
     status = status == MESHSYNC_OK ? msy_wc_storage_attach(call) : status;
     if (status == MESHSYNC_OK && (status = msy_wc_storage_check_latest(call)) != MESHSYNC_OK) {
-        msy_wc_note(call, "nothing was pushed; --offline records a version for a later push");
+        msy_wc_note(call, "nothing was pushed; `offline` records a version for a later push");
     }
     return status == MESHSYNC_OK ? msy_wc_revive(call) : status;
 }
@@ -258,7 +258,7 @@ static void push_note_unpulled(struct msy_wc_call *call, const char *pinned)
         strcmp(ancestor, pinned) != 0) {
         msy_wc_note(call,
                     "the pin named %s, whose changes are not in this version; to add them, pull "
-                    "with --at %s --merge, and push again",
+                    "with `at` %s `merge`, and push again",
                     pinned, pinned);
     }
 }
@@ -388,12 +388,12 @@ static meshsync_status push_check_base(struct msy_wc_push *push)
     if (state->base.name[0] != '\0' && push->base.ref.name[0] == '\0') {
         return msy_fail(call->error, MESHSYNC_E_CONFLICT,
                         "%s is based on %s, which this machine lacks, as after a restore or a "
-                        "revocation: connect to a member that has it, or push with --force",
+                        "revocation: connect to a member that has it, or push with `force`",
                         call->shown, state->base.name);
     }
     return msy_fail(call->error, MESHSYNC_E_CONFLICT,
-                    "%s is not based on the latest version, %s: pull with --at main --merge and "
-                    "push again, or push with --force to replace it or --detach to leave it",
+                    "%s is not based on the latest version, %s: pull with `at` main `merge` and "
+                    "push again, or push with `force` to replace it or `detach` to leave it",
                     call->shown, push->heads.main);
 }
 
@@ -431,7 +431,7 @@ static meshsync_status push_check_links(struct msy_wc_push *push)
     return first[0] == '\0'
                ? MESHSYNC_OK
                : msy_fail(call->error, MESHSYNC_E_INVALID,
-                          "the link %s leads outside %s; push with --copy-links to record the "
+                          "the link %s leads outside %s; push with `copy_links` to record the "
                           "files behind such links, or list them in " MSY_WC_IGNORE_FILE,
                           first, call->shown);
 }
@@ -455,7 +455,7 @@ static meshsync_status push_check_unpulled_patterns(struct msy_wc_push *push)
                 msy_fs_access(edits->scan.root_fd, call->scratch, F_OK) != 0) {
                 return msy_fail(call->error, MESHSYNC_E_STATE,
                                 "%s was not pulled, and may exclude new files of %s; pull with "
-                                "--merge, and add it to --only",
+                                "`merge`, and add it to `only`",
                                 msy_wc_show(call->scratch, shown), call->shown);
             }
         }
@@ -477,7 +477,7 @@ static meshsync_status push_scan(struct msy_wc_push *push)
         status = msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
     } else if (edits->base.count == 0 && push->heads.count > 0) {
         return msy_fail(call->error, MESHSYNC_E_STATE,
-                        "%s has no base for the files outside --only; pull with --merge first",
+                        "%s has no base for the files outside `only`; pull with `merge` first",
                         call->shown);
     }
     status = status == MESHSYNC_OK ? msy_wc_edits_find(call, edits) : status;
@@ -489,8 +489,8 @@ static meshsync_status push_scan(struct msy_wc_push *push)
     if (edits->unseen[0] != '\0' && !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_REPLACE_UNPULLED)) {
         return msy_fail(call->error, MESHSYNC_E_CONFLICT,
                         "%s would replace a file of %s that was not pulled; to edit that one, "
-                        "move yours away and pull it with --only, or else push with "
-                        "--replace-unpulled",
+                        "move yours away and pull it with `only`, or else push with "
+                        "`replace_unpulled`",
                         edits->unseen, call->shown);
     }
     /* An empty path is refused, because it may be the mount point of a missing disk. */
@@ -646,7 +646,7 @@ static meshsync_status push_record_if_changed(struct msy_wc_push *push)
         msy_wc_note(call, "nothing has changed, so the version keeps its message");
     }
     if (call->record.state.only[0] != '\0' && !adds_tag) {
-        msy_wc_note(call, "%s is a partial copy; to delete a file, first pull it with --only",
+        msy_wc_note(call, "%s is a partial copy; to delete a file, first pull it with `only`",
                     call->shown);
     }
     const struct msy_tag_publication tag = {

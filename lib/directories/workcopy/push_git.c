@@ -114,7 +114,7 @@ meshsync_status msy_wc_push_ask_git(struct msy_wc_push *push)
     status = status == MESHSYNC_OK ? branch_find(push, &answer) : status;
     msy_buf_fini(&answer);
     if (status != MESHSYNC_OK && has_pin) {
-        msy_wc_note(call, "only Git knows whether this push should move main; with --detach, it "
+        msy_wc_note(call, "only Git knows whether this push should move main; with `detach`, it "
                           "leaves main alone and does not ask");
         return status;
     }

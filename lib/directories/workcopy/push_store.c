@@ -115,8 +115,8 @@ static meshsync_status push_store_all(struct push_store *store)
             entry = *held;
         } else {
             status = msy_fail(call->error, MESHSYNC_E_FORGOTTEN,
-                              "the files of %s outside --only come from %s, which is no longer "
-                              "here; pull with --at main --merge, and push again",
+                              "the files of %s outside `only` come from %s, which is no longer "
+                              "here; pull with `at` main `merge`, and push again",
                               call->shown, call->record.state.base.name);
         }
         status = status == MESHSYNC_OK ? msy_wc_listing_add(call, &push->files, &entry) : status;

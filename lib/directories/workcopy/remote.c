@@ -479,8 +479,8 @@ static meshsync_status remote_await_earlier(struct msy_wc_call *call,
     if (status == MESHSYNC_E_TIMEOUT && remote_has_keeper(call)) {
         (void)msy_fail(delivery->others, MESHSYNC_E_STATE,
                        "version %.21s cannot be pulled from the other machine, which did not get "
-                       "all its files; push from a copy that has them, or give it up with "
-                       "'meshnode tag PATH %.21s --delete'",
+                       "all its files; push from a copy that has them, or give it up by deleting "
+                       "the tag %.21s for all its members",
                        version->ref.name, version->ref.name);
         status = MESHSYNC_OK;
     }
@@ -585,7 +585,7 @@ meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_del
     return msy_fail(
         call->error, MESHSYNC_E_TIMEOUT,
         "version %s of %s is held only on this machine, so the pin is unchanged; push "
-        "again when a machine that shares the path is reachable, or name one with --peer",
+        "again when a machine that shares the path is reachable, or name one with `peers`",
         delivery->version->ref.name, call->shown);
 }
 

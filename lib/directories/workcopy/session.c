@@ -378,16 +378,16 @@ static meshsync_status session_check(const struct msy_wc_command *command,
             ((options->flags & MESHSYNC_WORKCOPY_OFFLINE) != 0) >
         1) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "give at most one of --to, --storage and --offline");
+                        "give at most one of `to`, `storage` and `offline`");
     }
     if (options->only_count > 0 && (options->flags & MESHSYNC_WORKCOPY_NO_FILES) != 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "give either --only or --no-files");
+        return msy_fail(error, MESHSYNC_E_INVALID, "give either `only` or `no_files`");
     }
     if ((options->flags & MESHSYNC_WORKCOPY_FETCH) != 0 &&
         (options->flags &
          (MESHSYNC_WORKCOPY_FORCE | MESHSYNC_WORKCOPY_MERGE | MESHSYNC_WORKCOPY_NO_FILES)) != 0) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "a fetch changes no files, so omit --force, --merge and --no-files");
+                        "a fetch changes no files, so omit `force`, `merge` and `no_files`");
     }
     if (options->flags >> flags_count != 0) {
         return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "a flag needs a later release");

@@ -165,7 +165,7 @@ meshsync_status msy_wc_storage_announce(struct msy_wc_call *call)
     if (msy_storage_needs_ticket(call->storage.session)) {
         msy_wc_note(call,
                     "unless it can write there once, this clone stops getting versions when its "
-                    "ticket closes; a read key ('meshnode share --read-key') needs no writes");
+                    "ticket closes; a read key needs no writes");
     }
     return MESHSYNC_OK;
 }
@@ -185,7 +185,7 @@ void msy_wc_storage_close(struct msy_wc_call *call, meshsync_status outcome)
          strcmp(info.url, call->pin.storage) != 0)) {
         msy_wc_note(call,
                     "the pin names a storage that this machine does not know; if you trust it, "
-                    "give it with --storage: %s",
+                    "give it with `storage`: %s",
                     call->pin.storage);
     }
     storage_end(&call->storage);
@@ -218,7 +218,7 @@ static meshsync_status storage_check_outside(struct msy_wc_call *call, const cha
         if (stat(real, &above) == 0 && above.st_dev == pushed.st_dev &&
             above.st_ino == pushed.st_ino) {
             return msy_fail(call->error, MESHSYNC_E_INVALID,
-                            "the storage would be inside %s; give --to a directory outside it",
+                            "the storage would be inside %s; give `to` a directory outside it",
                             call->place.shown);
         }
     }
@@ -542,7 +542,7 @@ static void storage_note_guests(struct msy_wc_call *call)
             msy_hex_encode(hex, parties[i].key, sizeof parties[i].key);
             msy_wc_note(call,
                         "a device was first seen after its ticket had closed; it gets new versions "
-                        "once the path's owner runs 'meshnode storage confirm PATH %.16s'",
+                        "once the path's owner confirms it for the storage as '%.16s'",
                         hex);
         }
     }
@@ -651,7 +651,7 @@ meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
     if (pruned.spared_bytes > 0) {
         msy_wc_note(call,
                     "%" PRIu64 " unused bytes stay in the storage, because a running push may need "
-                    "recent uploads; prune again %s, or with a shorter --grace",
+                    "recent uploads; prune again %s, or with a shorter `grace`",
                     pruned.spared_bytes, grace_ms == 0 ? "in a week" : "later");
     }
     return status;

@@ -74,13 +74,13 @@ static meshsync_status update_excuse(struct msy_wc_update *update)
     if (missing == 0 || missing > erased) {
         return msy_fail(call->error, MESHSYNC_E_PROTOCOL,
                         "the files of version %s of '%s' are not those that were pinned or pushed; "
-                        "choose another version with --at",
+                        "choose another version with `at`",
                         update->version.ref.name, call->shown);
     }
     if (!msy_wc_has_flag(call, MESHSYNC_WORKCOPY_ALLOW_ERASED)) {
         return msy_fail(call->error, MESHSYNC_E_REFUSED,
                         "version %s of '%s' is incomplete, because '%s'%s erased; add "
-                        "--allow-erased to get the rest",
+                        "`allow_erased` to get the rest",
                         update->version.ref.name, call->shown, shown,
                         erased > 1 ? " and others were" : " was");
     }
@@ -130,7 +130,7 @@ static meshsync_status update_read_version(struct msy_wc_update *update,
         memcmp(goal->hash, version->ref.hash, MESHSYNC_DIGEST_BYTES) != 0) {
         return msy_fail(call->error, MESHSYNC_E_INVALID,
                         "the hash in the pin '%s.mesh' is not that of version %s; restore the pin "
-                        "from Git, or choose a version with --at",
+                        "from Git, or choose a version with `at`",
                         call->shown, version->ref.name);
     }
     return status == MESHSYNC_OK ? msy_wc_version_files(call, version, &update->target, is_exact)
@@ -142,8 +142,8 @@ static meshsync_status update_check_selection(struct msy_wc_update *update)
     struct msy_wc_call *call = update->call;
     if (msy_wc_selects_none(update->only) && update->target.is_file) {
         return msy_fail(call->error, MESHSYNC_E_INVALID,
-                        "'%s' is a single file, and --no-files needs a directory; pull with "
-                        "--only '**' instead",
+                        "'%s' is a single file, and `no_files` needs a directory; pull with "
+                        "`only` '**' instead",
                         call->shown);
     }
     bool matches = update->only[0] == '\0' || msy_wc_selects_none(update->only);
@@ -156,8 +156,8 @@ static meshsync_status update_check_selection(struct msy_wc_update *update)
     return matches ? MESHSYNC_OK
                    : msy_fail(call->error, MESHSYNC_E_NOT_FOUND,
                               "%s selects no file of version %s; patterns start inside '%s', and "
-                              "--only '**' selects all",
-                              call->options.only_count > 0 ? "--only" : "the remembered --only",
+                              "`only` '**' selects all",
+                              call->options.only_count > 0 ? "`only`" : "the remembered `only`",
                               update->version.ref.name, call->shown);
 }
 
@@ -181,7 +181,7 @@ static meshsync_status update_read_target(struct msy_wc_update *update,
     if (status == MESHSYNC_E_NOT_FOUND && strcmp(goal->name, call->record.state.base.name) == 0) {
         msy_wc_note(call,
                     "the node has lost the version that the files came from, as after a restore; "
-                    "if no other machine has it, record them again by pushing with --force");
+                    "if no other machine has it, record them again by pushing with `force`");
     }
     if (status == MESHSYNC_E_NOT_FOUND && goal->hash != NULL && call->storage.is_read) {
         return msy_fail(
@@ -191,8 +191,8 @@ static meshsync_status update_read_target(struct msy_wc_update *update,
     }
     if (status == MESHSYNC_E_NOT_FOUND && goal->hash != NULL) {
         return msy_fail(call->error, call->has_synced ? status : MESHSYNC_E_TIMEOUT,
-                        "the pinned version %s of '%s' is not here, and no other machine %s; run "
-                        "'meshnode share' where it was pushed",
+                        "the pinned version %s of '%s' is not here, and no other machine %s; share "
+                        "the path where it was pushed",
                         msy_wc_show(goal->name, shown), call->shown,
                         call->has_synced ? "offers it" : "has answered");
     }
@@ -312,11 +312,11 @@ static meshsync_status update_protect_push(struct msy_wc_update *update,
                ? status
                : msy_fail(call->error, MESHSYNC_E_CONFLICT,
                           "'%s' has changes whose push has not finished; repeat the push, %sor "
-                          "discard them with --force",
+                          "discard them with `force`",
                           call->shown,
                           is_same_data && !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE) &&
                                   goal->conflict == NULL
-                              ? "keep them with --merge, "
+                              ? "keep them with `merge`, "
                               : "");
 }
 
@@ -340,7 +340,7 @@ static meshsync_status update_read_side(struct msy_wc_update *update, const char
     if (status == MESHSYNC_OK && update->other.is_pruned) {
         return msy_fail(call->error, MESHSYNC_E_FORGOTTEN,
                         "cannot merge '%s' without the pruned version %s; copy your changes "
-                        "elsewhere, and pull with --force instead",
+                        "elsewhere, and pull with `force` instead",
                         call->shown, id);
     }
     msy_wc_listing_fini(listing);
@@ -377,8 +377,8 @@ static meshsync_status update_find_ancestor(struct msy_wc_update *update,
     if (count == MSY_WC_MERGED_MAX || (is_emptied && !update->resumes)) {
         return msy_fail(
             call->error, MESHSYNC_E_STATE, "cannot merge into '%s'; first %s", call->shown,
-            count == MSY_WC_MERGED_MAX ? "push the earlier merges with --detach"
-                                       : "restore its files by pulling without --merge");
+            count == MSY_WC_MERGED_MAX ? "push the earlier merges with `detach`"
+                                       : "restore its files by pulling without `merge`");
     }
     update->has_ancestor = true;
     status = ancestor[0] != '\0' ? update_read_side(update, ancestor, &update->ancestor) : status;
@@ -395,7 +395,7 @@ static meshsync_status update_prepare_merge(struct msy_wc_update *update,
     struct msy_wc_state *state = &call->record.state;
     if (update->resumes && strcmp(state->pulling.name, update->version.ref.name) != 0) {
         return msy_fail(call->error, MESHSYNC_E_STATE,
-                        "a pull of '%s' was interrupted; finish it first, with --at %s --merge",
+                        "a pull of '%s' was interrupted; finish it first, with `at` %s `merge`",
                         call->shown, state->pulling.name);
     }
     return state->base.name[0] != '\0' ? update_find_ancestor(update, goal) : MESHSYNC_OK;
@@ -604,15 +604,15 @@ static void update_report(struct msy_wc_update *update, const struct msy_wc_head
     if (msy_wc_selects_none(update->only)) {
         msy_wc_note(call,
                     "no files of '%s' are downloaded, and a push adds those that you put there; "
-                    "pull with --only '**' to get all of them",
+                    "pull with `only` '**' to get all of them",
                     call->shown);
     } else if (update->deselected > 0 ||
                (update->only[0] != '\0' && call->options.only_count == 0)) {
-        msy_wc_note(call, "'%s' has only the selected files; --only '**' gets all of them",
+        msy_wc_note(call, "'%s' has only the selected files; `only` '**' gets all of them",
                     call->shown);
     }
     if (update->own > 0 && update->carries && !update->is_unpushed) {
-        msy_wc_note(call, "kept %" PRIu64 " local change%s of '%s'; --force discards local changes",
+        msy_wc_note(call, "kept %" PRIu64 " local change%s of '%s'; `force` discards local changes",
                     update->own, update->own > 1 ? "s" : "", call->shown);
     } else if (update->own > 0 || update->is_unpushed || call->record.state.merged[0][0] != '\0') {
         msy_wc_note(call, "'%s' now has merged changes that the pin lacks; push to record them",

@@ -22,13 +22,13 @@ enum plan_problem {
 };
 static const char *const plan_texts[PLAN_PROBLEMS][2] = {
     {"has changes that are not pushed",
-     "push them, keep them with --merge, or discard them with --force"},
+     "push them, keep them with `merge`, or discard them with `force`"},
     {"has files that both sides changed",
-     "copy yours elsewhere, and pull with --merge --force to take theirs"},
-    {"needs files for the merge that are not selected", "add --only '**'"},
-    {"has files that no kept version has", "copy them elsewhere, or discard them with --force"},
+     "copy yours elsewhere, and pull with `merge` `force` to take theirs"},
+    {"needs files for the merge that are not selected", "add `only` '**'"},
+    {"has files that no kept version has", "copy them elsewhere, or discard them with `force`"},
     {"has files that its node has lost",
-     "store them again by pushing with --detach, or discard them with --force"}};
+     "store them again by pushing with `detach`, or discard them with `force`"}};
 
 struct msy_wc_by_id {
     uint64_t prefix; /* Of the content id. */
@@ -103,9 +103,9 @@ static meshsync_status plan_refuse(const struct plan *plan)
                 plan_texts[i][0], plan->first[i], more,
                 i == PLAN_EDITED && call->pin_error.status == MESHSYNC_E_NOT_FOUND &&
                         !call->record.exists
-                    ? "name another path, keep them with --merge, or discard them with --force"
+                    ? "name another path, keep them with `merge`, or discard them with `force`"
                 : i == PLAN_EDITED && call->place.is_in_git
-                    ? "keep them with --merge, or discard them with --force"
+                    ? "keep them with `merge`, or discard them with `force`"
                     : plan_texts[i][1]);
         }
     }

@@ -133,9 +133,8 @@ static void stage_note_damage(struct msy_wc_call *call)
     meshsync_stats stats = {.size = sizeof stats};
     if (meshsync_node_stats(meshsync_space_node(call->space), &stats) == MESHSYNC_OK &&
         stats.damage > 0) {
-        msy_wc_note(call,
-                    "this machine's node has found damaged data on its disk; 'meshnode content "
-                    "verify' checks the rest, and a push from an intact copy replaces it");
+        msy_wc_note(call, "this machine's node has found damaged data on its disk; verifying its "
+                          "contents checks the rest, and a push from an intact copy replaces it");
     }
 }
 
@@ -175,7 +174,7 @@ static meshsync_status stage_fetch(struct stage *stage, uint32_t count)
             ? "the disk or the node's store is full; free some space, and repeat to resume"
             : cause.message,
         status == MESHSYNC_E_TIMEOUT && call->storage.session == NULL && !call->storage.is_read
-            ? "; run 'meshnode share' where it was pushed, and repeat to resume"
+            ? "; share the path where it was pushed, and repeat to resume"
             : "");
     call->error->system_errno = cause.system_errno;
     return status;
@@ -196,7 +195,7 @@ static meshsync_status stage_link(struct msy_wc_update *update, const struct msy
                          !msy_file_link_is_inside(link->path, target))) {
         return msy_fail(call->error, MESHSYNC_E_REFUSED,
                         "this version has the link '%s', which leads out of '%s'; choose another "
-                        "version, or select other files with --only",
+                        "version, or select other files with `only`",
                         msy_wc_blame(update, link, MESHSYNC_WORKCOPY_OUTSIDE, shown), call->shown);
     }
     stage_name(link, true, name);

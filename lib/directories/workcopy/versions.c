@@ -300,8 +300,8 @@ meshsync_status msy_wc_heads_get(struct msy_wc_call *call, struct msy_wc_heads *
 meshsync_status msy_wc_heads_fail(struct msy_wc_call *call, const struct msy_wc_heads *heads)
 {
     return msy_fail(call->error, MESHSYNC_E_CONFLICT,
-                    "%s has %u latest versions, %s%s and %s: pull with --at main --merge and then "
-                    "push, or push with --force to replace them",
+                    "%s has %u latest versions, %s%s and %s: pull with `at` main `merge` and then "
+                    "push, or push with `force` to replace them",
                     call->shown, heads->count, heads->count > 2 ? "such as " : "", heads->ids[0],
                     heads->ids[1]);
 }
@@ -335,7 +335,7 @@ static meshsync_status versions_reach(struct msy_wc_call *call, struct versions_
     }
     if (at == VERSIONS_FRONTIER_MAX) {
         return msy_fail(call->error, MESHSYNC_E_LIMIT,
-                        "%s has too many parallel versions to merge; use --force", call->shown);
+                        "%s has too many parallel versions to merge; use `force`", call->shown);
     }
     frontier->count += at == frontier->count;
     frontier->lines[at].depth = version->depth;

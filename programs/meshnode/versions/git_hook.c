@@ -9,6 +9,7 @@
 #include "daemon/node_options.h"
 #include "fs/fs.h"
 #include "node/git_run.h"
+#include "reader/remedies.h"
 #include "secret/unlock.h"
 #include "versions/report.h"
 #include "versions/versions.h"
@@ -230,7 +231,9 @@ static void hook_list_files(struct hook *hook, const char *path, const char *con
     if (status == MESHSYNC_OK) {
         (void)path_report_print(hook->ctx, PATH_REPORT_DIFF, hook->report);
     } else {
-        io_printf(&hook->ctx->io, "the changed files are unknown: %s\n", hook->error.message);
+        char spelled[sizeof hook->error.message + REMEDY_GROWTH_BYTES];
+        io_printf(&hook->ctx->io, "the changed files are unknown: %s\n",
+                  spell_remedies(hook->error.message, SPELLING_FLAGS, "", spelled, sizeof spelled));
     }
 }
 
