@@ -589,7 +589,7 @@ def kept_vectors():
             *(compat("kept_features", release, targets=drivers) for release in ("0.4", "0.5")),
             compat("kept_sharing", "0.5", targets=(*drivers, *plain("python")),
                    python=tested_python()),
-            compat("kept_defaults", targets=drivers),
+            *(compat(name, targets=drivers) for name in ("kept_defaults", "kept_git")),
             *(compat(name, targets=plain("meshnode")) for name in ("kept_flush", "kept_fragments"))]
 
 
