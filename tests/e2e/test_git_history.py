@@ -3,6 +3,7 @@
 """In a Git work tree, Git owns the history of a pushed path. The oracle is a twin of the path,
 which Git tracks itself. Arguments select cases."""
 
+import re
 import sys
 
 from support import Place, main
@@ -241,9 +242,25 @@ def environment(ada):
     ada.checks.that(not (ada.home / "ran").exists(), "no program of the repository has run")
 
 
+def jobs(ada):
+    """A pull with a read key succeeds only with exactly the pinned files."""
+    commit(ada, ONE, "--to", str(ada.home / "storage"))
+    key = re.search(r"msk1\S+", ada.must("share", D, "--read-key", "ci").out)[0]
+    job = User(ada.checks, ada.place, "job")
+    job.env |= {"MESHNODE_KEY": key}
+    job.git("clone", str(ada.home / "p"), "p", cwd=".")
+    job.pulls(ONE, path=D)
+    remove(job.home / D / "a")
+    job.pulls(ONE, path=D)
+    for name in "sub/b", "extra":
+        job.add({name: b"stray"}, D)
+        job.refuses(name, path=D)
+        job.pulls(ONE, "--force", path=D)
+
+
 def test(checks):
     for case in (branches, edits, replayed, criss_cross, conflicts, partial_merge, exclusions,
-                 nested, environment):
+                 nested, environment, jobs):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("history") as place:
                 ada = User(checks, place, case.__name__)

@@ -402,7 +402,8 @@ static meshsync_status update_prepare_merge(struct msy_wc_update *update,
 }
 
 /* In Git, a plain pull keeps the edits. That needs a base, which says what is an edit, and files
- * that an interrupted pull has not taken from a third version. */
+ * that an interrupted pull has not taken from a third version. A job with a read key can push no
+ * edit, and nobody reads its notes, so it gets exactly the pinned files or an error. */
 static void update_follow_git(struct msy_wc_update *update, const struct msy_wc_goal *goal)
 {
     const struct msy_wc_call *call = update->call;
@@ -414,7 +415,7 @@ static void update_follow_git(struct msy_wc_update *update, const struct msy_wc_
         update->carries = goal->conflict != NULL || !msy_wc_has_unfinished_push(call);
     } else {
         update->merges =
-            !update->forces && state->base.name[0] != '\0' &&
+            !update->forces && call->key.node == NULL && state->base.name[0] != '\0' &&
             (!update->resumes ||
              (strcmp(state->pulling.name, update->version.ref.name) == 0 &&
               memcmp(state->pulling.hash, update->version.ref.hash, MESHSYNC_DIGEST_BYTES) == 0));

@@ -197,8 +197,8 @@ static meshsync_status plan_replace(struct plan *plan)
     /* After an interruption, the files may come from any version. */
     if (!update->forces && !update->resumes) {
         const bool returns = msy_wc_has_bytes(wanted) && plan_is_deleted(plan);
-        /* In Git, only a path without a base gets here, such as one from a job's cache. Its files
-         * are no edits if a version has them. */
+        /* In Git, only a job or a path without a base gets here. Their files may come from a cache,
+         * and are no edits if a version has them. */
         if (is_edited && !update->call->place.is_in_git) {
             plan_object(plan, PLAN_EDITED, local,
                         base != NULL || target != NULL ? MESHSYNC_WORKCOPY_MODIFIED
