@@ -14,6 +14,7 @@ BREAKS = {
     "rollouts:41": "An alias for a version that has failed in a roll-out is refused.",
     "loading:56": "lists of floats are lists",
     "training:13": "A frozen column of integers or booleans with missing values",
+    "versions": "Other people's pushes no longer stop it.",
     "upgrading:66": "`migrate 0.3` and `migrate 0.4-rollback` fail.",
     "upgrading:67": "`migrate 0.3` and `migrate 0.4-rollback` fail.",
 }
