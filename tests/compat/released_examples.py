@@ -271,8 +271,8 @@ def share_tools(tree: Path) -> None:
     with releases.locked(str(link)):
         for name in scenes.REPLACED:
             shutil.copy(ROOT / name, tree / "new").replace(tree / name)
-        for name, output in scenes.RETIRED_OUTPUT.items():
-            (tree / "new").write_text((tree / name).read_text().replace(output, "..."))
+        for name, old, new in scenes.EDITS:
+            (tree / "new").write_text((tree / name).read_text().replace(old, new))
             (tree / "new").replace(tree / name)
         if not link.exists():
             link.unlink(missing_ok=True)

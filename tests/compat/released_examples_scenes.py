@@ -14,7 +14,6 @@ BREAKS = {
     "rollouts:41": "An alias for a version that has failed in a roll-out is refused.",
     "loading:56": "lists of floats are lists",
     "training:13": "A frozen column of integers or booleans with missing values",
-    "versions": "Other people's pushes no longer stop it.",
     "upgrading:66": "`migrate 0.3` and `migrate 0.4-rollback` fail.",
     "upgrading:67": "`migrate 0.3` and `migrate 0.4-rollback` fail.",
 }
@@ -45,8 +44,19 @@ SCRIPTS = {
 # os.pidfd_open(), which some builds of Python lack, or a Hugging Face cache without a CACHEDIR.TAG.
 REPLACED = ("tests/support/s3_servers.py", "tests/connect/janitor.py", "tests/runner/pidfds.py",
             "bindings/python/tests/test_files_guide.py")
-# Warnings that a page of the release shows, and whose cause is gone.
-RETIRED_OUTPUT = {"docs/guides/cold-tier.md": "...only this node's key can read its cold tier..."}
+# Replacements in the pages that scripts follow. A script would otherwise stop at an intended break,
+# and leave the rest of its page unchecked.
+EDITS = (
+    # The cause of this warning is gone.
+    ("docs/guides/cold-tier.md", "...only this node's key can read its cold tier...", "..."),
+    # In Git, other people's pushes no longer stop a push.
+    ("docs/guides/versions.md", "ben$ meshnode push images           # exits with 1\n", ""),
+    ("docs/guides/versions.md", "ben$ meshnode push images   # exits with 1\nben$ git checkout",
+     "ben$ git checkout"),
+    # A prune spares what Git's branches need.
+    ("docs/guides/versions.md", "```console\nada$ meshnode prune",
+     "```console\nada$ git push origin :cleanup\nada$ meshnode prune"),
+)
 
 # The blocks that are not run, by the reason. Their meshnode commands must still parse, and their
 # make goals must exist.
