@@ -133,6 +133,7 @@ def before_the_first_sync(checks, place):
     hub.run("space", "create", "lab")
     for name in "r", "t":
         hub.run("collection", "lab", name, "--columns", "a:i8,b:i8", "--ttl", "1h")
+    hub.run("collection", "lab", "j", "--type", "register", "--ttl", "1h")
     for number in range(3):
         hub.run("put", "lab", "r", "own", json.dumps({"a": number}), "--ttl", "off")
     device.run("space", "join", "-", data=hub.run("space", "invite", "lab").out)
@@ -143,6 +144,10 @@ def before_the_first_sync(checks, place):
     device.run("put", "lab", "r", "early", '{"a": 1}')
     device.run("put", "lab", "r", "early", '{"b": 2}', "--update")
     device.run("put", "lab", "t", "usual", '{"a": 1}')
+    device.run("collection", "lab", "j", "--type", "register")
+    for key, ttl in ("early", ()), ("never", ("--ttl", "off")):
+        device.run("put", "lab", "j", key, '{"a": 1}', "--json-value", *ttl)
+        checks.equal(device.run("put", "lab", "j", key, '{"b": 2}', "--update").code, 0, "JSON")
     rows = place.path("rows.csv")
     with open(rows, "w", encoding="utf-8") as out:
         out.write("key,a,b\nloaded,1,2\n")
@@ -170,10 +175,11 @@ def before_the_first_sync(checks, place):
                 checks.that(until(lambda: entries(device, "r") == 1, 30), "and is then deleted")
                 checks.that(until(lambda: device.run("get", "lab", "t", "usual").code != 0, 30),
                             "as is one that preceded a write without a TTL")
+                checks.that(until(lambda: entries(device, "j") == 1, 30), "and updated JSON")
             device.stop()
-    lasting = ("r", "own"), ("t", "never"), ("t", "loaded")
+    lasting = ("r", "own"), ("t", "never"), ("t", "loaded"), ("j", "never")
     checks.equal([device.run("get", "lab", *at).code for at in lasting],
-                 [0, 0, 0], "the rows without a TTL stay")
+                 [0, 0, 0, 0], "the rows without a TTL stay")
 
 
 def test(checks):

@@ -34,7 +34,8 @@ MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_form
                       "fs/identity.h", "fs/range_lock.h", "node/git_ignore.h", "folder/installed.h",
                       "api/backup.h", "archive/backup_place.h", "store/earlier_readers.h",
                       "table/row_batch.h", "table/column_event.h", "table/column_traits.h",
-                      "table/load_base.h", "table/retype.h", "folder/folder.h", "node/git_run.h")
+                      "table/load_base.h", "table/retype.h", "folder/folder.h", "node/git_run.h",
+                      "table/late_ttl.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own. The
 # folders are listed from the bottom up, and none may call a function of a later one.

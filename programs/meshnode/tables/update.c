@@ -8,6 +8,7 @@
 #include "base/buf.h"
 #include "base/error.h"
 #include "reader/json_buffer.h"
+#include "table/late_ttl.h"
 #include "tables/tables.h"
 
 /* The widest MessagePack formats. meshsync_value_pack() shortens them. */
@@ -106,10 +107,25 @@ static meshsync_status update_map(const struct open_table *table, meshsync_txn *
     return status;
 }
 
+/* A value that only preceded its collection's TTL must not become one that never expires. */
+static meshsync_status update_keep_expiry(const struct open_table *table, meshsync_txn *txn,
+                                          const struct row_write *write, uint64_t due_ms,
+                                          meshsync_error *error)
+{
+    bool awaits = false;
+    if (due_ms != 0) {
+        return meshsync_txn_set_due(txn, due_ms, error);
+    }
+    const meshsync_status status =
+        msy_row_awaits_ttl(table->handle, txn, &write->path, &awaits, error);
+    return status == MESHSYNC_OK ? meshsync_txn_set_ttl(txn, awaits ? 0 : MESHSYNC_TTL_NONE, error)
+                                 : status;
+}
+
 /* Rewrites the JSON object that `entry`, the snapshot's last, holds. */
-static meshsync_status update_json(meshsync_txn *txn, meshsync_snapshot *snapshot,
-                                   const meshsync_entry *entry, const struct row_write *write,
-                                   meshsync_error *error)
+static meshsync_status update_json(const struct open_table *table, meshsync_txn *txn,
+                                   meshsync_snapshot *snapshot, const meshsync_entry *entry,
+                                   const struct row_write *write, meshsync_error *error)
 {
     struct json_syntax_error problem;
     meshsync_sibling sibling;
@@ -143,8 +159,7 @@ static meshsync_status update_json(meshsync_txn *txn, meshsync_snapshot *snapsho
                                     "update: put a whole object with --json-value");
     }
     if (!write->expires) {
-        status = due_ms != 0 ? meshsync_txn_set_due(txn, due_ms, error)
-                             : meshsync_txn_set_ttl(txn, MESHSYNC_TTL_NONE, error);
+        status = update_keep_expiry(table, txn, write, due_ms, error);
     }
     if (status == MESHSYNC_OK) {
         const meshsync_value value = {.type = MESHSYNC_VALUE_JSON,
@@ -183,7 +198,8 @@ meshsync_status object_update(struct tables *tables, const struct open_table *ta
                         (status == MESHSYNC_OK && entry.value.type == MESHSYNC_VALUE_MSGPACK);
     if (status == MESHSYNC_OK && !is_map) { /* Only this write depends on what it has read. */
         status = update_read(snapshot, write, &entry, error);
-        status = status == MESHSYNC_OK ? update_json(txn, snapshot, &entry, write, error) : status;
+        status = status == MESHSYNC_OK ? update_json(table, txn, snapshot, &entry, write, error)
+                                       : status;
     }
     (void)!meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_APPLY, NULL);
     meshsync_snapshot_release(snapshot);
