@@ -57,6 +57,8 @@ PARTNERS = {"compressed-1/c": "a", "labelled-1/member": "founder",  # They have 
 # These nodes no longer find the bytes of a deleted or replaced file in their folder. The first
 # verification says so, unless that version has expired.
 LOST_FILES = ("folders-1/kept/node", "folders-2/second", "folders-3/first")
+# The verification of a pushed path reads its storage, which has moved with the archive.
+STORAGES = {"spares-1/node": "storage"}
 # A newcomer gets the history that release 0.2 has compacted only in a snapshot that an
 # administrator has signed. This archive lacks its administrator, so a newcomer can only join.
 UNSIGNED = "store-final"
@@ -261,6 +263,8 @@ def check_node(site: Site, path: Path) -> Any:
         for space in found:
             if f"{site.name}/{path}" in LOST_FILES:
                 node.run("content", "verify", space)
+            if storage := STORAGES.get(f"{site.name}/{path}"):
+                do(node, "storage", "locate", space, site.root / storage)
             do(node, "content", "verify", space)
         sync_directly(site, node, site.kept(Path(partner)) if partner else None)
     return found
