@@ -391,7 +391,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_ALLOW_ERASED] = {"allow-erased", NULL, "accept that erased files are missing", 0},
     [CLI_OPT_NO_FILES] = {"no-files", NULL, "download no files, but let a push add some", 0},
     [CLI_OPT_RECURSIVE] = {"recursive", NULL, "list the files of all subfolders too", 0},
-    [CLI_OPT_FETCH] = {"fetch", "VERSION", "only download this version into the cache", 0},
+    [CLI_OPT_FETCH] = {"fetch", "TAG", "only download this version into the cache", 0},
     [CLI_OPT_APPROVE] = {"approve", NULL,
                          "include LFS pointers, and what a pulled .meshignore no longer ignores",
                          0},
