@@ -191,6 +191,7 @@ TESTS := \
     tests/unit/files/test_one_node.c \
     tests/unit/files/test_peers.c \
     tests/unit/files/test_reinstated.c \
+    tests/unit/files/test_scopes.c \
     tests/unit/files/test_tag_cost.c \
     tests/unit/files/test_waits.c \
     tests/unit/storage/test_key_rules.c \

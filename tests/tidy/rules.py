@@ -7,7 +7,8 @@ CORE = ("base", "fs", "clock", "wire", "secure", "store", "log", "leaf", "access
 TOOLS = ("base", "clock", "wire", "secure")
 # Outside a module, only its module header may be included. TOOLS are open to all.
 DATA = (*TOOLS, "store/store.h", "log/log.h")
-STATE = (*DATA, "state/state.h", "state/rules_filter.h", "state/cache_facts.h", "state/read_set.h")
+STATE = (*DATA, "state/state.h", "state/rules_filter.h", "state/cache_facts.h", "state/read_set.h",
+         "state/tag_scope.h")
 # Code outside the core library uses the public API, and its own copy of these utilities.
 OUTSIDE = ("ml", "reader")
 UTILITIES = ("base/all_values.h",
@@ -84,7 +85,7 @@ MAY_INCLUDE = {
             "ipc/server.h", "node/keep_lineage.h", "net/proxy.h", "bucket/bucket.h",
             "node/courier_hooks.h", "node/portable_version.h", "state/version_name.h",
             "node/report_record.h", "node/storage_hooks.h", "node/table_hooks.h",
-            "state/feed_row.h", "state/merge_missing.h",
+            "state/feed_row.h", "state/merge_missing.h", "state/tag_scope.h",
             "wire/value_content.h", "node/decision_exchange.h",
             "state/feed_resume.h", "state/cache_facts.h", "state/read_set.h", "node/only_copy.h"),
     "content": TOOLS,

@@ -58,7 +58,7 @@ static meshsync_status all_scan_tag(struct all_references *all, const struct msy
     /* With excluded changes, two tags can differ in more than the changes between them. */
     const bool has_neighbour =
         !msy_store_has_excluded(all->txn) &&
-        msy_tag_before(all->txn, all->number, tag->lsn, &before) == MESHSYNC_OK;
+        msy_tag_scope_before(all->txn, all->number, tag, &before) == MESHSYNC_OK;
     meshsync_status status = msy_references_compare(&all->scan, all->txn, all->number, tag,
                                                     has_neighbour ? &before : NULL);
     if (status == MESHSYNC_OK) {

@@ -124,7 +124,7 @@ static meshsync_status availability_visit(void *user, struct msy_view *view,
 static meshsync_status availability_scan(struct tag_check *check, const char *tag)
 {
     struct msy_content_call *call = &check->call;
-    struct msy_reference_scan scan = {.key_len = 0};
+    struct msy_reference_scan scan;
     struct msy_files_space *own = NULL;
     meshsync_snapshot *snapshot = NULL;
     msy_buf_init(&check->own.ignored, &call->space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
@@ -141,7 +141,7 @@ static meshsync_status availability_scan(struct tag_check *check, const char *ta
     check->own.rules = check->own.row;
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
         msy_error_clear(&call->error);
-        status = msy_references_open(call->space, tag, &snapshot);
+        status = msy_references_start(call->space, tag, &scan, &snapshot);
     }
     if (status == MESHSYNC_OK) {
         while (status == MESHSYNC_OK && (status = msy_content_call_tick(call)) == MESHSYNC_OK) {

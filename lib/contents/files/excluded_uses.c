@@ -92,6 +92,10 @@ static meshsync_status excluded_read_tag(struct msy_files_space *own, struct msy
     if ((status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) || tag.lsn != scan->lsn) {
         return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     }
+    if (status == MESHSYNC_OK) {
+        status = msy_tag_scope_get(txn, msy_space_in(txn, own->space->number), &tag,
+                                   &scan->references.scope);
+    }
     status =
         status == MESHSYNC_OK ? msy_references_open_tag(own->space, txn, &tag, &snapshot) : status;
     if (status == MESHSYNC_OK) {

@@ -54,6 +54,25 @@ meshsync_status msy_references_open(meshsync_space *space, const char *tag,
     return status;
 }
 
+meshsync_status msy_references_start(meshsync_space *space, const char *tag,
+                                     struct msy_reference_scan *scan, meshsync_snapshot **snapshot)
+{
+    struct msy_tag found;
+    memset(scan, 0, sizeof *scan);
+    meshsync_status status = msy_references_open(space, tag, snapshot);
+    if (status != MESHSYNC_OK || tag == NULL) {
+        return status;
+    }
+    const struct msy_view *view = &(*snapshot)->view;
+    status = msy_tag_resolve(view->txn, view->space, tag, &found, NULL);
+    status = status == MESHSYNC_OK ? msy_tag_scope_get(view->txn, view->space, &found, &scan->scope)
+                                   : status;
+    if (status != MESHSYNC_OK) {
+        msy_snapshot_free(*snapshot);
+    }
+    return status;
+}
+
 bool msy_references_decode(const meshsync_value *value, struct msy_reference *reference)
 {
     return value->type == MESHSYNC_VALUE_CONTENT && msy_reference_decode(value->bytes, reference) &&
@@ -162,7 +181,9 @@ meshsync_status msy_references_scan(struct msy_reference_scan *scan, struct msy_
             memcpy(scan->collection, schema.name, sizeof schema.name);
             scan->key_len = 0;
         }
-        status = references_scan_collection(scan, view, visit, user, &budget);
+        status = msy_tag_scope_has(&scan->scope, schema.name)
+                     ? references_scan_collection(scan, view, visit, user, &budget)
+                     : MESHSYNC_E_END;
         if (status != MESHSYNC_E_END) {
             return status;
         }
@@ -208,6 +229,19 @@ static meshsync_status references_add_later(struct msy_tag_paths *paths, struct 
     return status;
 }
 
+/* Returns E_NOT_FOUND unless the scan of a neighbour covers the scope of a tag. */
+static meshsync_status references_check_neighbour(struct msy_store_txn *txn, uint32_t space,
+                                                  const struct msy_tag *neighbour,
+                                                  const struct msy_tag_scope *wanted)
+{
+    struct msy_tag_scope scope;
+    const meshsync_status status =
+        neighbour != NULL ? msy_tag_scope_get(txn, space, neighbour, &scope) : MESHSYNC_E_NOT_FOUND;
+    return status == MESHSYNC_OK && !msy_tag_scope_has(&scope, wanted->collection)
+               ? MESHSYNC_E_NOT_FOUND
+               : status;
+}
+
 meshsync_status msy_references_compare(struct msy_reference_difference *scan,
                                        struct msy_store_txn *txn, uint32_t space,
                                        const struct msy_tag *tag, const struct msy_tag *neighbour)
@@ -219,10 +253,13 @@ meshsync_status msy_references_compare(struct msy_reference_difference *scan,
     memset(&scan->position, 0, sizeof scan->position);
     memset(&scan->whole, 0, sizeof scan->whole);
     msy_paths_reset(paths, false);
-    meshsync_status status =
-        neighbour != NULL
-            ? references_extent(txn, space, neighbour, paths->keys.alloc, &other, &pair.held)
-            : MESHSYNC_E_NOT_FOUND;
+    meshsync_status status = msy_tag_scope_get(txn, space, tag, &scan->whole.scope);
+    if (status == MESHSYNC_OK) {
+        status = references_check_neighbour(txn, space, neighbour, &scan->whole.scope);
+    }
+    if (status == MESHSYNC_OK) {
+        status = references_extent(txn, space, neighbour, paths->keys.alloc, &other, &pair.held);
+    }
     if (status == MESHSYNC_OK) {
         status = references_extent(txn, space, tag, paths->keys.alloc, &own, &pair.tag);
     }
@@ -259,7 +296,8 @@ meshsync_status msy_references_scan_difference(struct msy_reference_difference *
         status = msy_paths_next(&scan->paths, view->txn, &at);
         const struct msy_cstore_place place = {msy_key_name(at.collection), {at.path, at.path_len}};
         if (status == MESHSYNC_OK) {
-            status = scan->paths.skipped || place.collection.len == 0
+            status = scan->paths.skipped || place.collection.len == 0 ||
+                             !msy_tag_scope_has(&scan->whole.scope, at.collection)
                          ? MESHSYNC_E_NOT_FOUND
                          : msy_view_schema(view, place.collection, NULL);
         }
@@ -300,15 +338,16 @@ static meshsync_status references_narrow(struct msy_reference_difference *scan,
     struct msy_tag tag;
     struct msy_tag before;
     meshsync_status status = msy_tag_resolve(view->txn, view->space, name, &tag, NULL);
-    if (status == MESHSYNC_OK && !tag.lists_excluded && msy_store_has_excluded(view->txn)) {
-        return MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    status =
-        status == MESHSYNC_OK ? msy_tag_before(view->txn, view->space, tag.lsn, &before) : status;
-    return status == MESHSYNC_OK
-               ? msy_references_compare(scan, view->txn, view->space, &tag, &before)
-           : status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
-                                            : status;
+    status = !tag.lists_excluded && msy_store_has_excluded(view->txn)
+                 ? MESHSYNC_E_NOT_FOUND
+                 : msy_tag_scope_before(view->txn, view->space, &tag, &before);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? msy_references_compare(scan, view->txn, view->space, &tag,
+                                        status == MESHSYNC_OK ? &before : NULL)
+               : status;
 }
 
 /* Counts the references of the current state, or those that a tag adds to the tag before it. If

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the references in a version of a space. These functions need no turn. */
+/* Finds the references in a version of a space. A scan of a tag omits those outside its scope, so
+ * nothing retains, awaits or verifies them for that tag. These functions need no turn. */
 #ifndef MSY_FILES_REFERENCES_H
 #define MSY_FILES_REFERENCES_H
 
 #include "files/common.h"
+#include "state/tag_scope.h"
 
 /* Opens a snapshot, at a tag unless that is NULL, which shows expired values and calls no merge
  * function. Free it with msy_snapshot_free(). */
@@ -30,14 +32,19 @@ meshsync_status msy_references_next(struct msy_view *view, const meshsync_entry 
 /* Writes "COLLECTION/KEY" for a message, escaped and cut to `size`. */
 void msy_references_show(const struct msy_cstore_place *place, char *out, size_t size);
 
-/* A scan of all registers and maps, which can continue in another snapshot. Starts zeroed. */
+/* A scan of all registers and maps, which can continue in another snapshot. For the current state,
+ * it starts zeroed. */
 struct msy_reference_scan {
     char finished[MESHSYNC_NAME_BYTES_MAX + 1]; /* The last collection that is done. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t key[MESHSYNC_PATH_BYTES_MAX]; /* Where to continue in `collection`. */
     size_t key_len;
     bool is_sample; /* Only the first values of each collection are read. */
+    struct msy_tag_scope scope;
 };
+/* Like msy_references_open(), and starts a scan of that version. */
+meshsync_status msy_references_start(meshsync_space *space, const char *tag,
+                                     struct msy_reference_scan *scan, meshsync_snapshot **snapshot);
 /* Receives an entry that may hold references, while it is the view's last entry. */
 typedef meshsync_status (*msy_reference_visit_fn)(void *user, struct msy_view *view,
                                                   const struct msy_cstore_place *place,
@@ -50,10 +57,10 @@ meshsync_status msy_references_scan(struct msy_reference_scan *scan, struct msy_
 struct msy_reference_difference {
     struct msy_tag_paths paths;
     struct msy_tag_position position;
-    struct msy_reference_scan whole; /* Used if paths.all is set. */
+    struct msy_reference_scan whole; /* Used if paths.all is set. Its scope always applies. */
 };
-/* Starts a scan whose `paths` are initialized. It covers the whole tag if `neighbour` is NULL or
- * cannot be compared with it. */
+/* Starts a scan whose `paths` are initialized. It covers the whole tag if `neighbour` is NULL,
+ * lacks its scope, or cannot be compared with it. msy_tag_scope_before() finds a good one. */
 meshsync_status msy_references_compare(struct msy_reference_difference *scan,
                                        struct msy_store_txn *txn, uint32_t space,
                                        const struct msy_tag *tag, const struct msy_tag *neighbour);

@@ -235,14 +235,15 @@ static meshsync_status risks_narrow(struct risks_search *search, const struct ms
     bool is_known =
         msy_tag_resolve(view->txn, view->space, kept->name, &other, NULL) == MESHSYNC_OK;
     if (is_known) { /* Before version 3, an access decision changes what a tag shows. */
-        msy_tag_id(&other, id);
-        is_known = memcmp(id, kept->id, sizeof id) == 0 &&
+        is_known = msy_tag_scoped_id(view->txn, view->space, &other, id) == MESHSYNC_OK &&
+                   memcmp(id, kept->id, sizeof id) == 0 &&
                    (other.lists_excluded || !msy_store_has_excluded(view->txn));
     }
-    msy_tag_id(tag, kept->id);
+    const meshsync_status status = msy_tag_scoped_id(view->txn, view->space, tag, kept->id);
     memcpy(kept->name, tag->name, sizeof kept->name);
-    return msy_references_compare(&search->scan, view->txn, view->space, tag,
-                                  is_known ? &other : NULL);
+    return status == MESHSYNC_OK ? msy_references_compare(&search->scan, view->txn, view->space,
+                                                          tag, is_known ? &other : NULL)
+                                 : status;
 }
 
 /* The same for the tag that the current state would get. */

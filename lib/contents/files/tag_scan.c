@@ -192,8 +192,10 @@ static meshsync_status tag_scan_check(struct msy_files_space *own, struct msy_st
     status = msy_tag_find(txn, msy_space_in(txn, own->space->number),
                           msy_bytes(key->bytes + sizeof id, key->len - sizeof id), &tag);
     if (status == MESHSYNC_OK && !tag.clash) {
-        msy_tag_id(&tag, id);
-        status = memcmp(id, key->bytes, sizeof id) == 0 ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
+        status = msy_tag_scoped_id(txn, msy_space_in(txn, own->space->number), &tag, id);
+        status = status == MESHSYNC_OK && memcmp(id, key->bytes, sizeof id) != 0
+                     ? MESHSYNC_E_NOT_FOUND
+                     : status;
     }
     if (status != MESHSYNC_E_NOT_FOUND) {
         return status;
@@ -283,11 +285,16 @@ meshsync_status msy_kept_tag_get(struct msy_files_space *own, bool rechecks,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-static meshsync_bytes tag_scan_key(const struct msy_tag *tag, uint8_t bytes[TAG_SCAN_KEY_BYTES])
+/* Reads the row of a tag, and sets *key, which points into `bytes`. */
+static meshsync_status tag_scan_read(struct msy_files_space *own, struct msy_store_txn *txn,
+                                     const struct msy_tag *tag, uint8_t bytes[TAG_SCAN_KEY_BYTES],
+                                     meshsync_bytes *key)
 {
-    msy_tag_id(tag, bytes);
+    const meshsync_status status =
+        msy_tag_scoped_id(txn, msy_space_in(txn, own->space->number), tag, bytes);
     memcpy(bytes + MSY_TAG_ID_BYTES, tag->name, sizeof tag->name);
-    return msy_bytes(bytes, MSY_TAG_ID_BYTES + strlen(tag->name));
+    *key = msy_bytes(bytes, MSY_TAG_ID_BYTES + strlen(tag->name));
+    return status == MESHSYNC_OK ? msy_files_row_get(own, MSY_ROW_TAG, *key) : status;
 }
 
 /* True if the row that was read last is of a tag that has been scanned in any generation. */
@@ -297,12 +304,13 @@ static bool tag_scan_was_scanned(const struct msy_files_space *own)
 }
 
 /* Ensures that a tag is scanned in this generation, or that another generation follows. */
-static meshsync_status tag_scan_rely(struct msy_files_space *own, const struct msy_tag *tag)
+static meshsync_status tag_scan_rely(struct msy_files_space *own, struct msy_store_txn *txn,
+                                     const struct msy_tag *tag)
 {
     struct msy_tag_scan *tags = own->tags;
     uint8_t bytes[TAG_SCAN_KEY_BYTES];
-    const meshsync_bytes key = tag_scan_key(tag, bytes);
-    meshsync_status status = msy_files_row_get(own, MSY_ROW_TAG, key);
+    meshsync_bytes key;
+    meshsync_status status = tag_scan_read(own, txn, tag, bytes, &key);
     if (status == MESHSYNC_OK ? tag_scan_is_fresh(own) : status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
@@ -335,7 +343,7 @@ static meshsync_status tag_scan_begin(struct msy_files_space *own, struct msy_st
         is_whole = kept.name[0] == '\0';
     }
     if (status == MESHSYNC_OK) {
-        status = is_whole ? MESHSYNC_E_NOT_FOUND : msy_tag_before(txn, space, tag->lsn, &before);
+        status = is_whole ? MESHSYNC_E_NOT_FOUND : msy_tag_scope_before(txn, space, tag, &before);
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND
@@ -343,7 +351,8 @@ static meshsync_status tag_scan_begin(struct msy_files_space *own, struct msy_st
                    : status;
     }
     status = msy_references_compare(&tags->scan, txn, space, tag, &before);
-    return status == MESHSYNC_OK && !tags->scan.paths.all ? tag_scan_rely(own, &before) : status;
+    return status == MESHSYNC_OK && !tags->scan.paths.all ? tag_scan_rely(own, txn, &before)
+                                                          : status;
 }
 
 /* Scans a slice of a tag. Returns E_END if this round has nothing more to do for the tag. */
@@ -353,8 +362,8 @@ static meshsync_status tag_scan_slice(struct msy_files_space *own, struct msy_st
     struct msy_tag_scan *tags = own->tags;
     meshsync_snapshot *snapshot = NULL;
     uint8_t bytes[TAG_SCAN_KEY_BYTES];
-    const meshsync_bytes key = tag_scan_key(tag, bytes);
-    meshsync_status status = msy_files_row_get(own, MSY_ROW_TAG, key);
+    meshsync_bytes key;
+    meshsync_status status = tag_scan_read(own, txn, tag, bytes, &key);
     if (status == MESHSYNC_OK && tag_scan_is_fresh(own)) {
         return MESHSYNC_E_END;
     }

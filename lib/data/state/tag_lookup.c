@@ -9,6 +9,7 @@
 #include "leaf/control.h"
 #include "leaf/lww_order.h"
 #include "state/tag_excluded.h"
+#include "state/tag_scope.h"
 #include "state/tag_slices.h"
 #include "wire/msgpack_check.h"
 
@@ -92,12 +93,14 @@ static bool tag_parse(meshsync_bytes payload, struct msy_tag *tag)
 struct tag_one {
     struct msy_tag tag;
     struct msy_sibling_order order;
+    struct msy_tag_scope scope;
 };
 
 /*
  * Returns true if the record `one` wins over the record `best`, which concurrently defines the same
  * name. Between two aliases, the last writer wins. Sets *clash if the records are two tags with
- * different cuts, or a tag and an alias. Such records cannot be merged, because tags are immutable.
+ * different cuts or scopes, or a tag and an alias. Such records cannot be merged, because tags are
+ * immutable.
  */
 static bool tag_replaces(const struct tag_one *one, const struct tag_one *best, bool *clash)
 {
@@ -107,7 +110,8 @@ static bool tag_replaces(const struct tag_one *one, const struct tag_one *best, 
     if (alias && best_alias) {
         return later;
     }
-    if (alias || best_alias || !msy_bytes_equal(one->tag.tips.items, best->tag.tips.items)) {
+    if (alias || best_alias || !msy_bytes_equal(one->tag.tips.items, best->tag.tips.items) ||
+        strcmp(one->scope.collection, best->scope.collection) != 0) {
         *clash = true;
     }
     return !alias && (best_alias || !later);
@@ -127,6 +131,8 @@ static meshsync_status tag_read_entry(struct msy_store_txn *txn, const struct ms
         (entry->kind != MSY_CONTROL_KIND_VALUE || !tag_parse(payload, &one->tag))) {
         return MESHSYNC_E_NOT_FOUND;
     }
+    msy_tag_scope_parse(status == MESHSYNC_OK && !alone ? payload : msy_bytes(NULL, 0),
+                        &one->scope);
     one->tag.lsn = entry->lsn;
     return status;
 }

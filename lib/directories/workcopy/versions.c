@@ -7,6 +7,7 @@
 #include "api/check_arguments.h"
 #include "base/internal_collections.h"
 #include "state/state.h"
+#include "state/tag_scope.h"
 #include "workcopy/manifest.h"
 
 enum {
@@ -45,7 +46,7 @@ meshsync_status msy_wc_tag_get(struct msy_wc_call *call, const char *name, enum 
         memcpy(out->name, tag.name, sizeof out->name);
         out->is_ambiguous = tag.clash;
         if (tag.of[0] == '\0') {
-            msy_tag_id(&tag, out->digest);
+            status = msy_tag_scoped_id(txn, space, &tag, out->digest);
         }
     }
     msy_node_end_read(txn);

@@ -347,8 +347,9 @@ static meshsync_status selection_scan(struct msy_selection *selection, const cha
 {
     struct msy_reference_scan scan = {.key_len = 0};
     meshsync_snapshot *snapshot = selection->state;
-    meshsync_status status =
-        snapshot == NULL ? msy_references_open(selection->space, tag, &snapshot) : MESHSYNC_OK;
+    meshsync_status status = snapshot == NULL
+                                 ? msy_references_start(selection->space, tag, &scan, &snapshot)
+                                 : MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
         return tag != NULL && msy_references_unreadable(status) ? MESHSYNC_OK : status;
     }

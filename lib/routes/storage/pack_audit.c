@@ -65,11 +65,11 @@ static meshsync_status audit_visit_entry(void *user, struct msy_view *view,
 static meshsync_status audit_scan(struct audit *audit, const char *tag)
 {
     meshsync_snapshot *snapshot = NULL;
-    meshsync_status status = msy_references_open(audit->packs->storage->space, tag, &snapshot);
+    meshsync_status status =
+        msy_references_start(audit->packs->storage->space, tag, &audit->scan, &snapshot);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    memset(&audit->scan, 0, sizeof audit->scan);
     audit->version = tag != NULL ? tag : "the current state";
     audit->version_number += 1;
     while (status == MESHSYNC_OK && (status = msy_packs_tick(audit->packs)) == MESHSYNC_OK) {

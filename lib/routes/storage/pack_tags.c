@@ -16,6 +16,7 @@ enum { PROMISE_FILE_BYTES = 64 }; /* Of a path in a message. */
 struct promise {
     uint8_t id[MSY_TAG_ID_BYTES];
     char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Of a tag or an alias. */
+    struct msy_tag_scope scope;
 };
 struct promise_file {
     struct msy_content_root root;
@@ -25,7 +26,8 @@ struct promise_check {
     struct msy_packs *packs;
     const struct msy_tag_sources *sources;
     meshsync_error *lack;
-    bool lacks_name; /* `lack` is about a name that a user has given. */
+    bool lacks_name;  /* `lack` is about a name that a user has given. */
+    bool lacks_other; /* A tag of another path lacks files, so it stays unconfirmed. */
     struct msy_buf promises, absent;
     struct msy_tip last; /* The change of this device's newest tag, without its hash. */
     uint64_t last_lsn, confirmed_lsn;
@@ -115,7 +117,9 @@ static meshsync_status promise_add(struct promise_check *check, struct msy_store
     }
     msy_tag_id(&target, promise.id);
     memcpy(promise.name, tag->name, sizeof promise.name);
-    return msy_buf_append(&check->promises, &promise, sizeof promise);
+    status = msy_tag_scope_get(txn, number, &target, &promise.scope);
+    return status == MESHSYNC_OK ? msy_buf_append(&check->promises, &promise, sizeof promise)
+                                 : status;
 }
 
 static meshsync_status promise_collect(struct promise_check *check)
@@ -272,7 +276,6 @@ static void promise_complain(struct promise_check *check, const char *name, cons
 {
     const enum promise_kind kind = promise_classify(check, name);
     char more[32] = "";
-    msy_packs_health_set(check->packs, MSY_PACKS_LACKING);
     if (kind == PROMISE_OLD_VERSION || check->lacks_name) {
         return;
     }
@@ -307,9 +310,11 @@ static meshsync_status promise_salvage(struct msy_packs *packs, const struct pro
     return status;
 }
 
-static meshsync_status promise_supply(struct promise_check *check, const char *name)
+static meshsync_status promise_supply(struct promise_check *check, const struct promise *promise)
 {
     struct msy_packs *packs = check->packs;
+    const char *name = promise->name, *collection = check->sources->collection;
+    const bool is_own = collection == NULL || msy_tag_scope_has(&promise->scope, collection);
     meshsync_status status = promise_find_absent(check, name);
     const struct promise_file *files = (const void *)check->absent.data;
     const size_t count = check->absent.len / sizeof *files;
@@ -325,7 +330,7 @@ static meshsync_status promise_supply(struct promise_check *check, const char *n
             lacks = true;
         }
     }
-    if (status == MESHSYNC_OK && lacks && check->sources->restock != NULL) {
+    if (status == MESHSYNC_OK && lacks && is_own && check->sources->restock != NULL) {
         status = check->sources->restock(check->sources->user, name);
     }
     status = status == MESHSYNC_OK && lacks ? promise_salvage(packs, files, count) : status;
@@ -337,6 +342,10 @@ static meshsync_status promise_supply(struct promise_check *check, const char *n
         }
     }
     if (status == MESHSYNC_OK && lost > 0) {
+        msy_packs_health_set(packs, MSY_PACKS_LACKING);
+        check->lacks_other |= !is_own;
+    }
+    if (status == MESHSYNC_OK && lost > 0 && is_own) {
         promise_complain(check, name, files[first].shown, lost);
     }
     check->whole = lost == 0 ? name : check->whole;
@@ -354,10 +363,11 @@ static meshsync_status promise_supply_all(struct promise_check *check)
         confirmed = strcmp(all[i].name, check->sources->confirmed) == 0 ? &all[i] : confirmed;
     }
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        if (confirmed == NULL || memcmp(all[i].id, confirmed->id, sizeof all->id) != 0) {
+        if (confirmed == NULL || memcmp(all[i].id, confirmed->id, sizeof all->id) != 0 ||
+            !msy_tag_scope_has(&confirmed->scope, all[i].scope.collection)) {
             status = has_listed ? status : msy_packs_refresh(check->packs);
             has_listed = true;
-            status = status == MESHSYNC_OK ? promise_supply(check, all[i].name) : status;
+            status = status == MESHSYNC_OK ? promise_supply(check, &all[i]) : status;
         }
     }
     return status == MESHSYNC_OK && !msy_packs_are_flushed(check->packs)
@@ -380,7 +390,8 @@ static meshsync_status promise_confirm(struct promise_check *check)
         status = msy_storage_write(storage, packs->error);
     }
     status = status == MESHSYNC_OK ? promise_supply_all(check) : status;
-    return status == MESHSYNC_OK && check->lack->status == MESHSYNC_OK && has_tags
+    return status == MESHSYNC_OK && check->lack->status == MESHSYNC_OK && !check->lacks_other &&
+                   has_tags
                ? msy_storage_unless_full(promise_save_last(check))
                : status;
 }

@@ -12,6 +12,8 @@ struct msy_tag_sources {
     /* Adds those files of a tag that the working copy has. NULL without a working copy. */
     meshsync_status (*restock)(void *user, const char *tag);
     void *user;
+    /* That of the working copy, or NULL. Tags of another scope are neither restocked nor named. */
+    const char *collection;
 };
 
 /* Uploads the log's news, and then whatever the storage lacks of the tags that no earlier call has

@@ -12,6 +12,7 @@
 #include "base/path_encoding.h"
 #include "node/files_hooks.h"
 #include "node/keep_lineage.h"
+#include "state/tag_scope.h"
 
 enum { TAG_TRIES_MAX = 8, TAG_CONTEXT_BYTES_MAX = 1 << 20 };
 /* Maximum size of a tag record: the list of changes that identifies the tagged version, plus the
@@ -28,6 +29,7 @@ struct tag_draft {
     struct msy_buf context;
     bool lists_excluded;
     struct msy_buf excluded;
+    struct msy_tag_scope scope;
     uint64_t lsn; /* The last LSN of a version that no tag protects yet, or 0. */
     bool exists;
     struct msy_tag old; /* The existing record. Its pointers are valid only during the read
@@ -172,14 +174,16 @@ static meshsync_status renew_find_record(struct msy_view *view, const char *name
 static meshsync_status renew_find(struct msy_view *view, struct msy_tag *tag)
 {
     uint8_t wanted[MSY_TAG_ID_BYTES], id[MSY_TAG_ID_BYTES];
-    meshsync_status status = renew_find_record(view, tag->name);
-    msy_tag_id(tag, wanted);
+    meshsync_status status = msy_tag_scoped_id(view->txn, view->space, tag, wanted);
+    status = status == MESHSYNC_OK ? renew_find_record(view, tag->name) : status;
     if (status == MESHSYNC_E_NOT_FOUND) {
         memset(tag, 0, sizeof *tag);
     }
     for (const uint32_t mark = msy_store_mark(view->txn); status == MESHSYNC_E_NOT_FOUND;) {
         msy_store_release(view->txn, mark);
         status = msy_tag_step(view->txn, view->space, tag, id);
+        status =
+            status == MESHSYNC_OK ? msy_tag_scoped_id(view->txn, view->space, tag, id) : status;
         if (status == MESHSYNC_OK) {
             status = tag->dormant || tag->clash || memcmp(id, wanted, sizeof id) != 0
                          ? MESHSYNC_E_NOT_FOUND
@@ -189,19 +193,20 @@ static meshsync_status renew_find(struct msy_view *view, struct msy_tag *tag)
     return status;
 }
 
-static meshsync_status renew_encode(const struct msy_tag *tag, struct msy_buf *out)
+static meshsync_status renew_encode(const struct msy_tag *tag, struct tag_draft *draft)
 {
+    struct msy_buf *out = &draft->array;
     const size_t start = msy_buf_begin(out);
-    (void)msy_mp_put_array(out, tag->lists_excluded ? 5 : 4);
+    (void)msy_mp_put_array(out, 4);
     (void)msy_mp_put_uint(out, 1);
     (void)msy_mp_put_array(out, tag->tips.count);
     (void)msy_buf_append(out, tag->tips.items.data, tag->tips.items.len);
     (void)msy_mp_put_bin(out, msy_bytes(tag->digest, sizeof tag->digest));
     (void)msy_mp_put_str(out, tag->note);
-    if (tag->lists_excluded) {
-        (void)msy_mp_put_bin(out, tag->excluded);
-    }
-    return msy_buf_end(out, start);
+    const meshsync_status status = msy_buf_end(out, start);
+    return status == MESHSYNC_OK
+               ? msy_tag_record_finish(out, tag->lists_excluded, tag->excluded, &draft->scope)
+               : status;
 }
 
 /* If `target` names a pushed version, the draft also writes that version's own tag again. A prune
@@ -230,7 +235,10 @@ static meshsync_status draft_renew(struct tag_draft *draft, struct msy_store_txn
     }
     status = status == MESHSYNC_OK ? msy_tag_resolve(txn, space, target, &own->tag, error) : status;
     status = status == MESHSYNC_OK ? renew_find(&own->view, &own->tag) : status;
-    status = status == MESHSYNC_OK ? renew_encode(&own->tag, &own->draft.array) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_tag_scope_get(txn, space, &own->tag, &own->draft.scope);
+    }
+    status = status == MESHSYNC_OK ? renew_encode(&own->tag, &own->draft) : status;
     status = status == MESHSYNC_OK ? draft_read(&own->draft, txn, error) : status;
     if (status == MESHSYNC_OK) {
         const struct msy_intent intent = draft_intent(&own->draft, path);
@@ -249,6 +257,7 @@ struct tag_spec {
     meshsync_token *token;
     const char *version; /* NULL selects the current version. */
     const char *note;
+    const char *scope;           /* Or NULL. */
     meshsync_tag_result *result; /* Has the files that the tag would lack. */
     bool is_anyway;
     uint64_t secured_lsn; /* Unless 0, the current version ends here. Later files have no copy. */
@@ -293,6 +302,8 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
     if (version != NULL && msy_resolve_is_tag(txn, space, version)) {
         struct msy_tag other;
         status = msy_tag_resolve(txn, space, version, &other, error);
+        status =
+            status == MESHSYNC_OK ? msy_tag_scope_get(txn, space, &other, &draft->scope) : status;
         msy_buf_reset(&draft->excluded);
         if (status == MESHSYNC_OK) {
             status = msy_buf_append(&draft->excluded, other.excluded.data, other.excluded.len);
@@ -348,6 +359,8 @@ static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *t
     if (draft->context.len > 0) {
         return tag_refuse_taken(draft, error);
     }
+    (void)snprintf(draft->scope.collection, sizeof draft->scope.collection, "%s",
+                   spec->scope != NULL ? spec->scope : "");
     size_t start = msy_buf_begin(out);
     (void)msy_mp_put_array(out, 4);
     (void)msy_mp_put_uint(out, 1);
@@ -372,11 +385,11 @@ static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *t
     start = msy_buf_begin(out);
     (void)msy_mp_put_bin(out, msy_bytes(digest, sizeof digest));
     (void)msy_mp_put_str(out, msy_key_name(spec->note));
-    if (draft->lists_excluded) {
-        out->data[0] += 1; /* The array has a fifth element. */
-        (void)msy_mp_put_bin(out, msy_buf_bytes(&draft->excluded));
-    }
-    return msy_buf_end(out, start);
+    status = msy_buf_end(out, start);
+    return status == MESHSYNC_OK
+               ? msy_tag_record_finish(out, draft->lists_excluded, msy_buf_bytes(&draft->excluded),
+                                       &draft->scope)
+               : status;
 }
 
 meshsync_status msy_tag_check_name(const char *name, meshsync_error *error)
@@ -731,6 +744,7 @@ meshsync_status msy_tag_publish(meshsync_space *space, const struct msy_tag_publ
     const struct publish_spec spec = {{.name = what->name,
                                        .token = token,
                                        .version = what->version,
+                                       .scope = what->scope,
                                        .note = what->note == NULL ? "" : what->note},
                                       what};
     const struct msy_new_tag tag = {.name = what->name, .write = publish_commit, .user = &spec};

@@ -18,6 +18,8 @@ struct msy_tag_publication {
     const char *name;
     const char *version;     /* As for meshsync_tag_create(), but not NULL. */
     const char *note;        /* Or NULL. */
+    const char *scope;       /* The one collection whose files it keeps, or NULL for all. If
+                                `version` is a tag, its scope applies instead. */
     const char *second_name; /* Another tag of the same version, or NULL. */
     const char *alias;       /* Is created or moved to `name`, unless it is NULL. */
     const char *alias_was;   /* Its expected target, "" if it must be new, or NULL for either. */

@@ -436,7 +436,7 @@ static void test_publishes_everything_or_nothing(void **state)
     char text[64];
     struct msy_tag_annotation record = {
         "r", {(const uint8_t *)"log", 3}, meshsync_value_string("1"), NULL};
-    struct msy_tag_publication what = {"p1", "z", NULL, "named", "main", "", &record, 1};
+    struct msy_tag_publication what = {"p1", "z", NULL, NULL, "named", "main", "", &record, 1};
     api_put(space, "a", "1");
     make(space, "z", NULL);
     api_put(space, "a", "2");

@@ -49,7 +49,7 @@ static void publish(unsigned n, const meshsync_lineage *lineage)
     meshsync_txn *txn = NULL;
     const struct msy_tag_annotation record = {"r", msy_key_name("log"), meshsync_value_string("x"),
                                               NULL};
-    const struct msy_tag_publication what = {names[n], version, NULL,    NULL,
+    const struct msy_tag_publication what = {names[n], version, NULL,    NULL, NULL,
                                              "main",   NULL,    &record, 1};
     (void)snprintf(names[n], NAME_BYTES, "t%u", n * 61 % MANY);
     reopen();
