@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/hide_keys.h"
 #include "cli.h"
@@ -92,14 +93,17 @@ static int report_error(struct cli_context *ctx, meshsync_status status, int32_t
 {
     ctx->status = status;
     ctx->reason = reason;
+    char *restated = remedies_restate(strdup(message));
+    message = restated != NULL ? restated : message;
     if (ctx->json) {
         io_discard(&ctx->io); /* A failed command prints nothing on standard output. */
         report_json(ctx, status, message, token);
-        return cli_exit_code(status);
+    } else {
+        io_flush(&ctx->io);
+        io_errf(&ctx->io, "meshnode: %s: %s\n", ctx->command != NULL ? ctx->command->name : "usage",
+                message);
     }
-    io_flush(&ctx->io);
-    io_errf(&ctx->io, "meshnode: %s: %s\n", ctx->command != NULL ? ctx->command->name : "usage",
-            message);
+    free(restated);
     return cli_exit_code(status);
 }
 

@@ -4,6 +4,7 @@
 #include "remedies.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "reader/remedies.h"
@@ -37,4 +38,21 @@ char *message_with_remedy(const struct cli_context *ctx, const meshsync_error *e
     }
     char spelled[sizeof error->message + REMEDY_GROWTH_BYTES];
     return strdup(spell_remedies(message, SPELLING_FLAGS, command, spelled, sizeof spelled));
+}
+
+char *remedies_restate(char *text)
+{
+    const size_t size = text != NULL ? 2 * strlen(text) + REMEDY_GROWTH_BYTES : 0;
+    char *out = size > 0 ? malloc(size) : NULL;
+    if (out == NULL) {
+        return text;
+    }
+    (void)spell_remedies(text, SPELLING_FLAGS, REMEDY_ANYWHERE, out, size);
+    free(text);
+    return out;
+}
+
+const char *remedies_restate_into(const char *text, char out[REMEDIES_TEXT_BYTES])
+{
+    return spell_remedies(text, SPELLING_FLAGS, REMEDY_ANYWHERE, out, REMEDIES_TEXT_BYTES);
 }

@@ -9,6 +9,7 @@
 
 #include "cli.h"
 #include "escape.h"
+#include "remedies.h"
 
 static void warn_json(struct cli_context *ctx, const char *message)
 {
@@ -37,6 +38,7 @@ void cli_warn(struct cli_context *ctx, const char *format, ...)
     if (len < 0) {
         return;
     }
+    message = remedies_restate(message);
     if (ctx->json) {
         warn_json(ctx, message);
     } else if (asprintf(&line, "meshnode: %s: warning: %s\n", ctx->command->name, message) >= 0) {

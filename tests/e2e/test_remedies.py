@@ -92,12 +92,17 @@ def fragments_exist(checks):
     library = "".join(sources.values())
     text = r'"((?:[^"\\]|\\.)*)"'
     cell = rf",\s+(?:{text}|REMEDY_\w+)"
-    rows = re.findall(rf"\{{(?:NULL|{text}),\s+{text}{cell}{cell}\}}", table)
+    rows = re.findall(rf"\{{(?:NULL|REMEDY_ANYWHERE|{text}),\s+{text}{cell}{cell}\}}", table)
     checks.that(5 < len(rows) == table.count("},\n"), "each row fills every column", rows)
     for _, fragment, _, _ in rows:
         checks.that(fragment in library, "a library message has the fragment", fragment)
         # The message of a load passes through the table twice on its way to Python.
         checks.that(all(fragment not in row[3] for row in rows), "it is replaced once", fragment)
+    programs = "".join(re.sub(r'"\s+"', "", re.sub(r"(?s)/\* .*?\*/", "", path.read_text("utf-8")))
+                       for path in pathlib.Path(ROOT, "programs", "meshnode").rglob("*.c"))
+    restated = programs + "".join(row[2] for row in rows)
+    for fragment in re.findall(rf"REMEDY_ANYWHERE,\s+{text}", table):
+        checks.that(fragment not in restated, "meshnode's own text stays as it is", fragment)
 
 
 def test(checks):

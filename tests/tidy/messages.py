@@ -91,18 +91,34 @@ def complaints(path: str, text: str) -> Iterator[tuple[int, str]]:
         yield from ((text.count("\n", 0, offset) + 1, ADVICE) for offset in offsets)
 
 
-# The modules whose messages must suit a caller in any language.
-NEUTRAL = ("lib/directories/workcopy/",)
-C_TEXT = re.compile(r"""/\*.*?\*/|'(?:\\.|[^'\\\n])'|(?:"(?:\\.|[^"\\\n])*"\s*)+""", re.DOTALL)
+# The library's messages must suit a caller in any language. These files are exempt: the table that
+# restates them, and a module whose results are shell commands by contract.
+SHELL_TEXTS = ("lib/tables/reader/remedies.c", "lib/ml/dependents/")
+# The commands that a file or module may name, because no function does their work. The
+# one for a bundle has a function, and has yet to be reworded.
+ONLY_BY_COMMAND = {
+    "lib/contents/files/": "erase|share",
+    "lib/data/log/history_gap.h": "bundle apply FILE --trust",
+    "lib/directories/folder/": "repair",
+    "lib/directories/sharer/": "share|folder",  # The advice is for the user of 'meshnode share'.
+    "lib/foundation/base/internal_collections.c": "connector|survey",
+    "lib/routes/archive/contents.c": "clone",
+    "lib/routes/relay/": "repair",
+    "lib/runtime/": "connector|run",
+}
+C_TEXT = re.compile(r"""/\*.*?\*/|'(?:\\.|[^'\\\n])'|(?:"(?:\\.|[^"\\\n])*"[\s\\]*)+""", re.DOTALL)
 
 
 def command_lines(path: str, text: str) -> Iterator[tuple[int, str]]:
     """Find sentences that name meshnode or a flag, and options that meshnode cannot restate."""
-    if not path.startswith(NEUTRAL):
+    if not path.startswith("lib/") or path.startswith(SHELL_TEXTS):
         return
+    allowed = "".join(f"|meshnode {commands.replace('|', '|meshnode ')}"
+                      for start, commands in ONLY_BY_COMMAND.items() if path.startswith(start))
     table = (Path(__file__).parents[2] / "lib/tables/reader/remedies.c").read_text("utf-8")
     for found in C_TEXT.finditer(text):
-        sentence = re.sub(r"'git [^']*'", "", re.sub(r'"\s+"', "", found[0])).rstrip()
+        joined = re.sub(r'"[\s\\]+"', "", found[0]).rstrip()
+        sentence = re.sub(rf"'(?:git|pkg-config) [^']*'{allowed}", "", joined)
         number = text.count("\n", 0, found.start()) + 1
         # The other literals are arguments for Git, or comments in files.
         if not re.match('"(?!#|--format=).* ', sentence):
@@ -110,6 +126,6 @@ def command_lines(path: str, text: str) -> Iterator[tuple[int, str]]:
         if re.search(r"(?<![\w-])--[a-z]|meshnode ", sentence):
             yield number, ("a message names a flag or a command: write an option as `name`, and "
                            "restate the remedy for meshnode in remedies.c")
-        for option in re.findall(r"`\w+`", sentence):
+        for option in re.findall(r"`\w+`", sentence) if "/workcopy/" in path else ():
             if f'"{option}"' not in table:
                 yield number, f"{option} has no row in remedies.c"

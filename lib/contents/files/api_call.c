@@ -32,7 +32,7 @@ const char *msy_content_stall_text(int32_t stall)
     case MESHSYNC_STALL_PAUSED:
         return "the peer is metered, outside its schedule or over its quota";
     case MESHSYNC_STALL_NO_SPACE:
-        return "there is no room for the file: free disk space ('content clean --old'), raise "
+        return "there is no room for the file: free disk space (clean up old file versions), raise "
                "content_bytes_max, unpin files, or change rules";
     case MESHSYNC_STALL_VERSION: return "the version or a tag has not arrived";
     case MESHSYNC_STALL_COPIES:

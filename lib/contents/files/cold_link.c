@@ -21,7 +21,7 @@
 
 #define COLD_DETACHED                                                                              \
     "the cold tier is not attached: "                                                              \
-    "run the node with it, as meshnode does, and use it as a client"
+    "run the node with it, and use it as a client"
 #define COLD_UNKNOWN                                                                               \
     "the cold tier that this node had is not attached: "                                           \
     "call meshsync_cold_attach(), or give it up with meshsync_cold_abandon()"
@@ -229,7 +229,7 @@ meshsync_status msy_cold_link_wait(struct msy_files_space *own,
         const bool is_named = status == MESHSYNC_OK && gap.unheard[0] != '\0';
         return msy_fail(error, MESHSYNC_E_STATE,
                         "changes that this node lacks may need the recovered files; sync it %swith "
-                        "%s, and if this persists, run 'meshnode content clean SPACE --replaced'",
+                        "%s, and if this persists, clean up the space's replaced contents",
                         is_named ? "directly " : "", is_named ? gap.unheard : "all members");
     }
     /* `number` has the failures from before the wait, so the attempt was a fresh one. */

@@ -98,7 +98,7 @@ static meshsync_status installed_time_out(struct installed_wait *wait)
     }
     (void)msy_fail(&wait->call->error, MESHSYNC_E_TIMEOUT,
                    "timed out: the files are stored, but are not all in the directory of device "
-                   "%s: run 'meshnode folder status' there",
+                   "%s: check the folder's status there",
                    msy_device_label(txn, msy_space_in(txn, space->number), device->id, label));
     msy_node_end_read(txn);
     return MESHSYNC_E_TIMEOUT;

@@ -15,7 +15,7 @@ enum {
 };
 
 /* Closing or approving the file would not help. It is short, to fit beside a path in an error. */
-#define CAPTURE_RECEIVE_ONLY_TEXT "receive-only: move it, or use 'folder add --ignore'"
+#define CAPTURE_RECEIVE_ONLY_TEXT "receive-only: move it, or have the folder ignore it"
 
 /* Returns why the tag lacks the file of a problem, or NULL if the problem is of another kind. */
 static const char *capture_reason(struct msy_folder *folder, const struct msy_folder_record *record)

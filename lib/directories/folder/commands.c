@@ -108,8 +108,8 @@ static uint64_t commands_restore(struct msy_folder *folder, struct msy_folder_en
     }
     if (!folder->may_write) {
         (void)msy_fail(&folder->reason, MESHSYNC_E_REFUSED,
-                       "the folder is receive-only: find the file with 'meshnode folder status "
-                       "SPACE --list old', run 'meshnode folder get' on that path, and copy it");
+                       "the folder is receive-only: find the file among the folder's old versions, "
+                       "get that path, and copy it");
         return 0;
     }
     return count + msy_folder_restore_versions(folder, entry, pattern, held_ms);

@@ -23,7 +23,7 @@ enum {
     MSY_FOLDER_GROUP_FILES_MAX = 1000 /* More files than this are bulk work. */
 };
 
-#define MSY_FOLDER_PUBLISH_TEXT "or run 'meshnode folder approve --publish'"
+#define MSY_FOLDER_PUBLISH_TEXT "or approve the publication"
 
 /* The stored part of a folder that can change while it runs. */
 struct msy_folder_progress {

@@ -630,9 +630,8 @@ void msy_order_explain(struct msy_folder *folder)
                    : folder->has_waiting_deletions ? "; deletions wait for "
                                                    : "; edits wait for ",
                    folder->awaited,
-                   folder->lacks_space ? "; the disk is full: free space, run 'meshnode content "
-                                         "clean --old', or give up files with "
-                                         "'meshnode folder release'"
-                   : waits ? "; if it never comes, give it up with 'meshnode folder release'"
-                           : "");
+                   folder->lacks_space ? "; the disk is full: free space, clean up old file "
+                                         "versions, or release files from the folder"
+                   : waits             ? "; if it never comes, release it from the folder"
+                                       : "");
 }

@@ -95,9 +95,10 @@ void msy_places_move_work(struct msy_folders *folders, struct msy_folder *folder
     }
     if (!msy_folder_attach(folder) ||
         msy_rows_get(&folder->rows, MSY_ROW_JOURNAL, msy_key_name(""), NULL)) {
-        (void)msy_fail(&folder->rows.error, MESHSYNC_E_STATE,
-                       "the folder is paused or was interrupted: run 'meshnode folder sync' before "
-                       "changing its working directory");
+        (void)msy_fail(
+            &folder->rows.error, MESHSYNC_E_STATE,
+            "the folder is paused or was interrupted: request a sync of the folder before "
+            "changing its working directory");
     } else if (msy_folder_open_contents(folder)) {
         msy_layout_convert(folder, false);
     }

@@ -135,8 +135,8 @@ static bool rebuild_await_disk(struct msy_folder *folder)
     folder->rebuild = (struct msy_folder_rebuild){0};
     return rebuild_pause(folder, MESHSYNC_FOLDER_UNMOUNTED,
                          "the directory is missing, empty or on another disk: mount its disk, add "
-                         "the folder at its new path if it has moved, or run 'meshnode folder "
-                         "restore' to fill it or 'meshnode folder approve' to sync it as it is");
+                         "the folder at its new path if it has moved, or restore the files to fill "
+                         "it or approve the folder to sync it as it is");
 }
 
 /* A renamed directory is still the folder. Its successor may not be meant for peers. */
@@ -153,11 +153,10 @@ static int rebuild_find_renamed(void *user, int dir_fd, const char *name)
         return 0;
     }
     folder->state = MESHSYNC_FOLDER_UNMOUNTED;
-    (void)msy_fail(
-        &folder->reason, MESHSYNC_E_STATE,
-        "the folder was renamed to %.40s: add it there, or delete it or run 'meshnode folder "
-        "approve' to sync the new directory instead, or run 'meshnode folder remove %s'",
-        name, meshsync_space_name(folder->space->handle));
+    (void)msy_fail(&folder->reason, MESHSYNC_E_STATE,
+                   "the folder was renamed to %.40s: add it there, or delete it or approve the "
+                   "folder to sync the new directory instead, or remove the folder of space '%s'",
+                   name, meshsync_space_name(folder->space->handle));
     return EEXIST;
 }
 
@@ -195,7 +194,7 @@ static bool rebuild_has_ended(struct msy_folder *folder, bool is_asked, bool *ma
     }
     return rebuild_pause(folder, is_same ? MESHSYNC_FOLDER_WAITING : MESHSYNC_FOLDER_UNMOUNTED,
                          "the directory is being rebuilt: wait until its files stop changing, or "
-                         "run 'meshnode folder sync'");
+                         "request a sync of the folder");
 }
 
 bool msy_rebuild_resume(struct msy_folder *folder, enum msy_rebuild_request request)

@@ -14,7 +14,7 @@
 #include "state/erasure_list.h"
 
 #define STALE_CONFLICT_LABEL " (conflict 2"
-#define STALE_NAME_TEXT "or name it in 'meshnode folder approve --publish'"
+#define STALE_NAME_TEXT "or approve its publication by name"
 #define STALE_ALL_KEYS "/"
 
 enum {
@@ -669,8 +669,8 @@ const char *msy_stale_remedy(struct msy_folder *folder)
     }
     return !folder->may_write ? "delete them, or move them away"
            : first != NULL    ? first
-                              : "'meshnode folder status' says for each whether to delete, ignore "
-                                "or approve it with --publish";
+                              : "the folder's list of problems says for each whether to delete, "
+                                "ignore or publish it";
 }
 
 void msy_stale_recount(struct msy_folder *folder)

@@ -209,12 +209,12 @@ static void stall_describe(const struct msy_view *view, const struct stall_recor
     memcpy(stall->device, record->name + record->prefix_len, sizeof stall->device);
     stall->held_deletions = record->held;
     stall->since_ms = record->since_ms;
-    (void)snprintf(stall->message, sizeof stall->message, "the folder on device %s %s there",
-                   msy_device_label(view->txn, view->space, stall->device, label),
-                   record->state == STALL_HOLDING
-                       ? "holds deletions, so its files differ: run 'meshnode folder approve' or "
-                         "'meshnode folder restore'"
-                       : "is paused, so its files may differ: run 'meshnode folder status'");
+    (void)snprintf(
+        stall->message, sizeof stall->message, "the folder on device %s %s there",
+        msy_device_label(view->txn, view->space, stall->device, label),
+        record->state == STALL_HOLDING
+            ? "holds deletions, so its files differ: approve the deletions or restore the files"
+            : "is paused, so its files may differ: check the folder's status");
 }
 
 meshsync_status meshsync_folder_stall_at(meshsync_space *space, const char *collection,

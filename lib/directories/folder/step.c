@@ -248,7 +248,7 @@ static void step_recover(struct msy_folder *folder)
         !msy_rows_check_errno(&folder->rows, msy_disk_prepare(&folder->disk),
                               folder->disk.has_marker_file
                                   ? "write to the folder or its working directory (mount that, or "
-                                    "add the folder with another --work-dir)"
+                                    "add the folder with another working directory)"
                                   : "write to " MSY_FOLDER_META)) {
         return;
     }
@@ -657,7 +657,7 @@ uint64_t msy_folder_step(struct msy_folder *folder, struct msy_folder_entry *ent
                     "deletions that are held until they are approved or restored");
         step_notify(folder, &folder->reported.stale, totals->stale,
                     "files that may be stale or private are held (the folder status says for each "
-                    "whether to delete, ignore or approve it with --publish)");
+                    "whether to delete, ignore or publish it)");
         step_notify(folder, &folder->reported.problems,
                     totals->problems - totals->open - totals->stale,
                     "paths that cannot be synced (the folder status says why)");

@@ -14,10 +14,10 @@
 bool msy_unsent_keep(struct msy_folder *folder, struct msy_folder_entry *entry);
 
 #define MSY_UNSENT_BEHIND_TEXT                                                                     \
-    "not committed until the restored node has caught up: see 'meshnode space caught-up'"
+    "not committed until the restored node has caught up: see the space's catch-up state"
 #define MSY_UNSENT_RECEIVE_ONLY_TEXT                                                               \
-    "changed in a receive-only folder: move or delete the file, or use 'meshnode folder add "      \
-    "--ignore'"
+    "changed in a receive-only folder: move or delete the file, or add an ignore pattern to the "  \
+    "folder"
 /* Withdraws a file of a receive-only folder from the content store, where hashing has registered
  * it. A backup would otherwise count bytes that no key leads to. */
 void msy_unsent_unshare(struct msy_folder *folder, const struct msy_folder_entry *entry);

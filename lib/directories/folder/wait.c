@@ -29,7 +29,7 @@ static int32_t wait_note_problem(void *user, const meshsync_folder_item *item)
     msy_text_escape(item->path, shown, sizeof shown);
     (void)msy_fail_because(&search->error, MESHSYNC_E_STATE, MESHSYNC_REASON_FOLDER_INCOMPLETE,
                            "no peer gets '%s', because the folder is receive-only: move or delete "
-                           "the file, or use 'meshnode folder add --ignore'",
+                           "the file, or add an ignore pattern to the folder",
                            shown);
     return 1;
 }

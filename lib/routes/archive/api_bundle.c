@@ -209,7 +209,7 @@ static meshsync_status bundle_prepare_store(struct msy_files_archive *archive,
                ? MESHSYNC_OK
                : msy_fail(&archive->call.error, MESHSYNC_E_READ_ONLY,
                           "the files must be fetched from the storage: open the node for writing, "
-                          "or leave them out (--no-content)");
+                          "or leave their contents out");
 }
 
 static meshsync_status bundle_write(struct bundle_call *call, meshsync_space *space,

@@ -164,7 +164,7 @@ static meshsync_status bundle_precheck(struct msy_bundle *bundle, meshsync_bytes
         if (form == MSY_FORM_REDACTED && !bundle->job->trusted && !bundle->job->skips_redacted) {
             return msy_fail(bundle->error, MESHSYNC_E_REFUSED,
                             "values in the bundle are marked as erased, which cannot be verified: "
-                            "if nobody can have altered the file, apply it as trusted (--trust)");
+                            "if nobody can have altered the file, apply it as a trusted one");
         }
     }
     return MESHSYNC_OK;

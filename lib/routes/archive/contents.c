@@ -117,7 +117,7 @@ static meshsync_status archive_report_gaps(struct msy_files_archive *archive, co
                : msy_fail_because(&archive->call.error, MESHSYNC_E_STATE,
                                   MESHSYNC_REASON_FOLDER_INCOMPLETE,
                                   "the %s is usable, but lacks the latest %s%s; close or settle "
-                                  "these and repeat, or accept that (--anyway)",
+                                  "these and repeat, or accept that and save anyway",
                                   what, archive->gap, archive->has_more_gaps ? "..." : "");
 }
 
@@ -167,7 +167,7 @@ meshsync_status msy_files_archive_acquire(struct msy_files_archive *archive, mes
     archive->space = space;
     if (skips && archive->has_contents) {
         return msy_fail_from(error, status, error,
-                             "%.180s; to save the rest, leave out the files (--no-content)",
+                             "%.180s; to save the rest, leave out the files' contents",
                              error->message);
     }
     if (skips) {
@@ -424,22 +424,22 @@ meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
     msy_references_show(place, file, sizeof file);
     (void)snprintf(name, sizeof name, "%s/%s", archive->space->name, file);
     if (archive->fetch_failure.status != MESHSYNC_OK) {
-        return msy_fail_because(&archive->call.error, MESHSYNC_E_NOT_FOUND,
-                                MESHSYNC_REASON_FILE_UNREADABLE,
-                                "cannot fetch the file '%.60s'; --anyway leaves it out: %.140s",
-                                name, archive->fetch_failure.message);
+        return msy_fail_because(
+            &archive->call.error, MESHSYNC_E_NOT_FOUND, MESHSYNC_REASON_FILE_UNREADABLE,
+            "cannot fetch the file '%.60s'; saving anyway leaves it out: %.140s", name,
+            archive->fetch_failure.message);
     }
     if (archive->elsewhere != NULL && archive->elsewhere->failure.status != MESHSYNC_OK) {
         return msy_fail_because(&archive->call.error, MESHSYNC_E_NOT_FOUND,
                                 MESHSYNC_REASON_FILE_UNREADABLE,
                                 "the file '%.60s' is not here: make its storage or cold tier "
-                                "reachable, or leave it out (--anyway): %.90s",
+                                "reachable, or save anyway without it: %.90s",
                                 name, archive->elsewhere->failure.message);
     }
     return msy_fail_because(
         &archive->call.error, MESHSYNC_E_NOT_FOUND, MESHSYNC_REASON_FILE_UNREADABLE,
         "the file '%.95s' is damaged or missing, and may have no other copy: fetch "
-        "or restore it, delete it, or leave it out (--anyway)",
+        "or restore it, delete it, or save anyway without it",
         name);
 }
 

@@ -348,8 +348,7 @@ meshsync_status msy_relay_view_check_label(const struct msy_relay_view *view, me
     }
     if (!msy_bytes_equal(label, msy_key_name(view->label))) {
         return msy_fail(error, MESHSYNC_E_INVALID,
-                        "\"%s\" requires the label %s: if the %s meets it, give that label "
-                        "(--label)",
+                        "\"%s\" requires the label %s: if the %s meets it, give it that label",
                         view->space->name, view->label, route);
     }
     return MESHSYNC_OK;

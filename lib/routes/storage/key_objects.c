@@ -561,7 +561,7 @@ static meshsync_status grant_search(struct grant_reader *reader, const meshsync_
     if (status == MESHSYNC_E_END && damaged != NULL) {
         return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
                         "the storage has no readable keys for this recovery key, and its object %s "
-                        "is damaged; restore that from a backup, or run 'meshnode storage repair' "
+                        "is damaged; restore that from a backup, or start a repair of the storage "
                         "on a member",
                         grant_name(damaged, name));
     }

@@ -313,7 +313,7 @@ static void scan_complain(const struct log_scan *scan, size_t index)
     } else if (result == MSY_TAKE_LOCKED && scan->storage->state->damaged_keys[0] != '\0') {
         (void)msy_fail(out, MESHSYNC_E_REFUSED,
                        "the storage has no readable key for this device, and its object %s is "
-                       "damaged; unless the device was revoked, run 'meshnode storage repair' on "
+                       "damaged; unless the device was revoked, start a repair of the storage on "
                        "an up-to-date member",
                        scan->storage->state->damaged_keys);
     } else if (result == MSY_TAKE_LOCKED) {
@@ -338,7 +338,7 @@ static void scan_complain(const struct log_scan *scan, size_t index)
     } else if (out->status == MESHSYNC_OK) {
         (void)msy_fail(out, MESHSYNC_E_STORE_CORRUPT,
                        "the storage's object %s %s; let an up-to-date member sync, and if that "
-                       "does not help, run 'meshnode storage repair' there",
+                       "does not help, start a repair of the storage there",
                        name,
                        result == MSY_TAKE_BASELESS  ? "needs an object that is missing"
                        : result == MSY_TAKE_REFUSED ? "has changes that this node cannot accept"

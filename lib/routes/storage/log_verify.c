@@ -22,7 +22,7 @@ struct verify_key {
 static meshsync_status verify_fail(const char *name, meshsync_error *error)
 {
     return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                    "the storage's object %s is damaged; run 'meshnode storage repair' on an "
+                    "the storage's object %s is damaged; start a repair of the storage on an "
                     "up-to-date member",
                     name);
 }

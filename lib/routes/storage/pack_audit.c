@@ -323,8 +323,8 @@ static meshsync_status audit_fail_push(const struct audit *audit)
     const int len = (int)strcspn(file->versions, ",");
     return msy_fail(audit->packs->error, MESHSYNC_E_STORE_CORRUPT,
                     "version %.*s cannot be pulled, because the storage lacks %.32s%s; push or "
-                    "sync from a copy that has it, or else prune it or delete its tags; 'meshnode "
-                    "content verify PATH' lists all",
+                    "sync from a copy that has it, or else prune it or delete its tags; verifying "
+                    "its contents lists all",
                     len < 32 ? len : 32, file->versions, file->name,
                     audit->lost_tagged > 1 ? " and more" : "");
 }

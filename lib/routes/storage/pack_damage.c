@@ -39,7 +39,7 @@ meshsync_status msy_packs_check_reported(struct msy_packs *packs)
                ? MESHSYNC_OK
                : msy_fail(packs->error, MESHSYNC_E_STORE_CORRUPT,
                           "this device has read a damaged object, but could not report that to the "
-                          "storage; run 'meshnode content verify' here, and on a writer");
+                          "storage; verify the space's contents here, and on a writer");
 }
 
 void msy_packs_describe_health(struct msy_storage *storage, meshsync_storage_info *info)
@@ -47,8 +47,8 @@ void msy_packs_describe_health(struct msy_storage *storage, meshsync_storage_inf
     if (info->status == MESHSYNC_OK && msy_packs_mark_peek(storage, MSY_PACKS_HEALTH) != 0) {
         info->status = MESHSYNC_E_STORE_CORRUPT;
         (void)snprintf(info->problem, sizeof info->problem,
-                       "files in the storage are damaged, archived or lost; 'meshnode content "
-                       "verify' names them, and a sync or push on a device that has them uploads "
+                       "files in the storage are damaged, archived or lost; verifying the contents "
+                       "names them, and a sync or push on a device that has them uploads "
                        "them again; if none has, delete the tags that it names");
     }
 }

@@ -284,10 +284,11 @@ static void promise_complain(struct promise_check *check, const char *name, cons
     }
     check->lacks_name = kind == PROMISE_NAME;
     if (kind == PROMISE_OWN_VERSION) {
-        (void)msy_fail(check->lack, MESHSYNC_E_STATE,
-                       "version %.21s cannot be pulled, because the storage lacks %.50s%s; put the "
-                       "files back and push, or give it up with 'meshnode tag PATH %.21s --delete'",
-                       name, file, more, name);
+        (void)msy_fail(
+            check->lack, MESHSYNC_E_STATE,
+            "version %.21s cannot be pulled, because the storage lacks %.50s%s; put the "
+            "files back and push, or give it up by deleting the tag %.21s for all its members",
+            name, file, more, name);
     } else {
         (void)msy_fail(check->lack, MESHSYNC_E_STATE,
                        "the tag \"%.40s\" cannot be pulled, because the storage lacks %s%s, as "

@@ -144,7 +144,7 @@ static meshsync_status pack_fill(const struct msy_packs *packs, const struct pac
         if (status == MESHSYNC_E_UNREACHABLE) {
             return msy_fail(packs->error, status,
                             "a file is only in the cold tier, which fails or is not attached; "
-                            "upload it with 'meshnode storage sync', and then try again");
+                            "upload it by syncing the storage, and then try again");
         }
     } else if (source->chunks != NULL) {
         memcpy(data->data + data->len,

@@ -256,7 +256,7 @@ static meshsync_status spare_verify(struct spare_walk *walk, const struct spare_
                                                     msy_buf_bytes(&walk->data[SPARE_SECOND]))
                ? status
                : msy_fail(walk->error, MESHSYNC_E_STORE_CORRUPT,
-                          "the storage's object %s is damaged; run 'meshnode storage repair' on an "
+                          "the storage's object %s is damaged; start a repair of the storage on an "
                           "up-to-date member",
                           msy_spare_name(pair->name, name));
 }

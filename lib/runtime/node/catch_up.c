@@ -80,9 +80,9 @@ meshsync_status msy_catch_up_get(meshsync_space *space, meshsync_catch_up *state
                        gap.heard_count > 0 || (gap.flags & MSY_GAP_MAILBOX_LOST) != 0
                            ? "a member that has lost nothing"
                            : "a peer or relay",
-                       state->has_data != 0 ? "; if the other members are gone, run 'meshnode "
-                                              "space caught-up SPACE --assume'"
-                                            : "");
+                       state->has_data != 0
+                           ? "; if the other members are gone, declare this node caught up"
+                           : "");
     }
     return MESHSYNC_OK;
 }

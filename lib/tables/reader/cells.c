@@ -244,11 +244,9 @@ static enum number_form number_read(const char *text, size_t len, const struct c
 static bool number_refuse(enum number_form form, const char *text, size_t len,
                           char message[CELL_MESSAGE_BYTES])
 {
-    return cell_refuse(
-        message, text, len,
-        form == NUMBER_AMBIGUOUS
-            ? "is ambiguous: give the decimal separator with '--decimal .' or '--decimal ,'"
-            : "is not a number");
+    return cell_refuse(message, text, len,
+                       form == NUMBER_AMBIGUOUS ? "is ambiguous: name the decimal separator"
+                                                : "is not a number");
 }
 
 bool cell_float(const char *text, size_t len, const struct cell_style *style,

@@ -271,8 +271,8 @@ static bool load_take_types(struct load *load)
 }
 
 static const char load_hidden_type[] =
-    "the space and tab after the value mark a type that CSV cannot show: write the file again with "
-    "'meshnode export --format jsonl' or 'meshnode sql --format json', or declare that type";
+    "the space and tab after the value mark a type that CSV cannot show: write the file again as "
+    "JSON, or declare that type";
 
 /* Text and bytes would take the mark of a hidden type for a part of the value. */
 static bool load_knows_type(const struct column *column)

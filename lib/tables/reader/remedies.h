@@ -9,6 +9,10 @@
 /* The remedies of one message add less than this to its length. */
 enum { REMEDY_GROWTH_BYTES = 256 };
 
+/* The context of a text that may include a message of the library, such as a warning. Its rows
+ * apply in every other context too, and applying them twice changes nothing. */
+#define REMEDY_ANYWHERE "*"
+
 /* Copies a message to `out` with the remedies of an interface, and returns out. `context` is "load"
  * for a table load, and otherwise the name of the meshnode command, or "". */
 const char *spell_remedies(const char *message, enum spelling spelling, const char *context,

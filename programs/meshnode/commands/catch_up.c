@@ -8,6 +8,7 @@
 #include "commit.h"
 #include "lookup.h"
 #include "print.h"
+#include "remedies.h"
 
 enum { CATCH_UP_POLL_MS = 50 };
 
@@ -18,13 +19,13 @@ static json_t *catch_up_json(const meshsync_catch_up *state)
                                          "alone", "assumed", "storage"};
     return json_pack("{s:b,s:b,s:s,s:s,s:I,s:s}", "caught_up", state->caught_up, "has_data",
                      state->has_data, "cause", causes[state->cause], "route", routes[state->route],
-                     "since_ms", (json_int_t)state->since_ms, "message", state->message);
+                     "since_ms", (json_int_t)state->since_ms, "message", RESTATED(state->message));
 }
 
 bool catch_up_report(struct cli_context *ctx, const meshsync_catch_up *state, json_t *item)
 {
     if (!ctx->json && state->caught_up == 0) {
-        io_printf(&ctx->io, "  %s\n", state->message);
+        io_printf(&ctx->io, "  %s\n", RESTATED(state->message));
     }
     return json_put(item, "catch_up", catch_up_json(state));
 }

@@ -13,6 +13,7 @@
 #include "input.h"
 #include "lookup.h"
 #include "print.h"
+#include "remedies.h"
 #include "values/values.h"
 
 static const char *const relay_states[] = {"stopped", "paused",      "connecting", "live",
@@ -53,7 +54,7 @@ static json_t *relay_json(meshsync_space *space, const meshsync_space_relay *rel
         !json_put(line, "address", relay_text(relay->address)) ||
         !json_put(line, "id", json_of_hex(relay->relay, sizeof relay->relay)) ||
         !json_put(line, "state", json_string(relay_state(relay))) ||
-        !json_put(line, "problem", relay_text(relay->problem)) ||
+        !json_put(line, "problem", relay_text(RESTATED(relay->problem))) ||
         !json_put(line, "unsent", json_of_u64(relay->unsent_changes)) ||
         !json_put(line, "unsent_files", json_of_u64(relay->unsent_files)) ||
         !json_put(line, "missing_files", json_of_u64(relay->missing_files)) ||
@@ -96,7 +97,7 @@ static void relay_print(struct cli_context *ctx, const meshsync_space_relay *rel
     }
     io_text(&ctx->io, "\n");
     if (relay->problem[0] != '\0') {
-        io_printf(&ctx->io, "  %s\n", relay->problem);
+        io_printf(&ctx->io, "  %s\n", RESTATED(relay->problem));
     }
     if (relay->faults > 0) {
         io_printf(&ctx->io, "  %" PRIu64 " fault%s, last at ", relay->faults,

@@ -13,6 +13,7 @@
 #include "input.h"
 #include "lookup.h"
 #include "print.h"
+#include "remedies.h"
 #include "share/source.h"
 #include "values/values.h"
 #include "versions/versions.h"
@@ -44,7 +45,8 @@ static json_t *storage_json(meshsync_space *space, const meshsync_storage_info *
         "{s:s,s:o,s:o,s:o,s:o,s:o,s:o,s:o,s:o,s:b,s:o}", "space", meshsync_space_name(space), "url",
         json_of_bytes(meshsync_bytes_of(info->url)), "local_url",
         json_of_bytes(meshsync_bytes_of(info->local_url)), "problem",
-        info->problem[0] != '\0' ? json_of_bytes(meshsync_bytes_of(info->problem)) : json_null(),
+        info->problem[0] != '\0' ? json_of_bytes(meshsync_bytes_of(RESTATED(info->problem)))
+                                 : json_null(),
         "unsent", json_of_u64(info->unsent_changes), "envelopes", json_of_u64(info->envelopes),
         "log_bytes", json_of_u64(info->log_bytes), "synced_ms",
         info->synced_ms != 0 ? json_of_u64(info->synced_ms) : json_null(), "open_tickets",
@@ -74,7 +76,7 @@ static void storage_print(struct cli_context *ctx, meshsync_space *space,
     }
     io_text(&ctx->io, "\n");
     if (info->problem[0] != '\0') {
-        io_printf(&ctx->io, "  %s\n", info->problem);
+        io_printf(&ctx->io, "  %s\n", RESTATED(info->problem));
     }
     if (info->erasure_pending != 0) {
         io_text(&ctx->io, "  it may still hold erased data; " STORAGE_ERASURE_REMEDY "\n");

@@ -13,6 +13,7 @@
 #include "connect/supervisor.h"
 #include "doctor/findings.h"
 #include "print.h"
+#include "remedies.h"
 
 enum {
     INSPECT_MS_MAX = 60000,      /* Longer than the drivers' own timeouts for a connection. */
@@ -66,7 +67,8 @@ static void inspect_space(struct inspection *own)
     } else if (meshsync_space_catch_up_get(connector->space, &state, &error) != MESHSYNC_OK) {
         inspect_unreadable(own, name, error.message);
     } else if (state.caught_up == 0) {
-        inspect_add(own, "unknown", name, state.message, "sync the node, and check again");
+        inspect_add(own, "unknown", name, RESTATED(state.message),
+                    "sync the node, and check again");
     }
     meshsync_hex_format(info.id, sizeof info.id, connector->space_id);
 }

@@ -15,6 +15,7 @@
 #include "audit/local.h"
 #include "connect/warnings.h"
 #include "home_paths.h"
+#include "remedies.h"
 
 enum {
     SUPERVISOR_SPACE_MS = 500,        /* Interval between checks of the space; no event tells. */
@@ -447,7 +448,7 @@ bool supervisor_has_caught_up(struct connector *connector, meshsync_error *error
     if (meshsync_space_catch_up_get(connector->space, state, error) != MESHSYNC_OK) {
         return false;
     }
-    (void)daemon_fail(error, MESHSYNC_E_STATE, "%s", state->message);
+    (void)daemon_fail(error, MESHSYNC_E_STATE, "%s", RESTATED(state->message));
     return (follows ? state->has_data : state->caught_up) != 0;
 }
 

@@ -13,6 +13,7 @@
 #include "daemon/daemon.h"
 #include "escape.h"
 #include "output_queue.h"
+#include "remedies.h"
 #include "values/values.h"
 
 /* The log belongs to the process, as standard error does. */
@@ -108,7 +109,8 @@ void log_write_ids(int32_t level, const char *component, meshsync_bytes message,
     const bool known = level >= MESHSYNC_LOG_ERROR && level <= MESHSYNC_LOG_DEBUG;
     struct log_line line = {.level = known ? log_levels[level] : "debug",
                             .component = component,
-                            .message = strndup((const char *)message.data, message.len),
+                            .message =
+                                remedies_restate(strndup((const char *)message.data, message.len)),
                             .ids = ids};
     struct timespec now = {.tv_sec = 0};
     struct tm utc = {.tm_mday = 1};

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "escape.h"
+#include "remedies.h"
 
 enum kind_flag {
     KIND_ERROR = 1,
@@ -313,7 +314,7 @@ __attribute__((format(printf, 1, 0))) static json_t *report_text(const char *for
 {
     char text[FINDING_TEXT_BYTES_MAX];
     (void)vsnprintf(text, sizeof text, format, list);
-    return json_of_text(text);
+    return json_of_text(RESTATED(text));
 }
 
 void report_add(struct report *report, const struct finding_origin *origin, enum finding_kind kind,

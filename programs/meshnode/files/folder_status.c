@@ -5,6 +5,7 @@
 
 #include "commands.h"
 #include "files/folder.h"
+#include "remedies.h"
 #include "values/values.h"
 
 /* Number of paths of each kind that are shown without --list. */
@@ -58,7 +59,7 @@ json_t *json_of_folder(const struct cli_context *ctx, const meshsync_folder_info
     if (!json_put(json, "collection", json_of_bytes(meshsync_bytes_of(info->collection))) ||
         !json_put(json, "directory", json_of_bytes(meshsync_bytes_of(info->directory))) ||
         !json_put(json, "state", json_string(folder_state(ctx, info))) ||
-        !json_put(json, "reason", json_of_bytes(meshsync_bytes_of(reason))) ||
+        !json_put(json, "reason", json_of_bytes(meshsync_bytes_of(RESTATED(reason)))) ||
         !json_put(json, "receive_only", json_boolean(info->receive_only)) ||
         !json_put(json, "files", json_of_u64(info->files)) ||
         !json_put(json, "bytes", json_of_u64(info->bytes)) ||
@@ -100,7 +101,7 @@ void folder_print_summary(struct cli_context *ctx, const meshsync_folder_info *i
     folder_print_count(ctx, info->conflicts, "conflict");
     folder_print_count(ctx, info->held_deletions, "held deletion");
     folder_print_count(ctx, info->problems, "problem");
-    io_printf(&ctx->io, "%s%s\n", info->reason[0] != '\0' ? "; " : "", info->reason);
+    io_printf(&ctx->io, "%s%s\n", info->reason[0] != '\0' ? "; " : "", RESTATED(info->reason));
     if (info->watch != MESHSYNC_FOLDER_WATCHED) {
         io_printf(&ctx->io, "  %s\n", meshsync_folder_watch_text(info->watch));
     }
@@ -117,11 +118,15 @@ static int32_t listing_add(void *user, const meshsync_folder_item *item)
         }
         return 1;
     }
+    char restated[REMEDIES_TEXT_BYTES];
+    const char *detail = (kind->bit & (MESHSYNC_FOLDER_PROBLEM | MESHSYNC_FOLDER_PENDING)) != 0
+                             ? remedies_restate_into(item->detail, restated)
+                             : item->detail;
     if (ctx->json) {
-        json_t *json = json_pack("{s:s,s:o,s:o,s:o}", "kind", kind->name, "path",
-                                 json_of_bytes(meshsync_bytes_of(item->path)), "detail",
-                                 json_of_bytes(meshsync_bytes_of(item->detail)), "bytes",
-                                 json_of_u64(item->bytes));
+        json_t *json =
+            json_pack("{s:s,s:o,s:o,s:o}", "kind", kind->name, "path",
+                      json_of_bytes(meshsync_bytes_of(item->path)), "detail",
+                      json_of_bytes(meshsync_bytes_of(detail)), "bytes", json_of_u64(item->bytes));
         listing->failed = json_array_append_new(listing->items, json) != 0;
         return listing->failed;
     }
@@ -130,7 +135,7 @@ static int32_t listing_add(void *user, const meshsync_folder_item *item)
     }
     const bool detailed = kind->separator != NULL && item->detail[0] != '\0';
     io_printf(&ctx->io, "    %s%s%s\n", item->path, detailed ? kind->separator : "",
-              detailed ? item->detail : "");
+              detailed ? detail : "");
     return ctx->io.broken;
 }
 

@@ -8,6 +8,7 @@
 
 #include "commands/space_storage.h"
 #include "commit.h"
+#include "remedies.h"
 #include "tier/setup.h"
 #include "values/values.h"
 
@@ -134,7 +135,7 @@ static char *progress_text(const char *action, const meshsync_content_progress *
         (void)fprintf(out, " of %s", show_bytes(now->total_bytes, size));
     }
     if (now->reason[0] != '\0') {
-        (void)fprintf(out, ": %s", now->reason);
+        (void)fprintf(out, ": %s", RESTATED(now->reason));
     } else {
         progress_print_speed(out, now);
     }
@@ -144,12 +145,13 @@ static char *progress_text(const char *action, const meshsync_content_progress *
 
 static char *progress_json(const char *action, const meshsync_content_progress *now)
 {
-    json_t *json = json_pack(
-        "{s:{s:s,s:o,s:o,s:o,s:o,s:o,s:o}}", "progress", "action", action, "done_bytes",
-        json_of_u64(now->done_bytes), "total_bytes", json_of_u64(now->total_bytes), "bytes_per_s",
-        json_of_u64(now->bytes_per_s), "left_ms",
-        now->left_ms != UINT64_MAX ? json_of_u64(now->left_ms) : json_null(), "sources",
-        json_of_u64(now->sources), "reason", json_of_bytes(meshsync_bytes_of(now->reason)));
+    json_t *json =
+        json_pack("{s:{s:s,s:o,s:o,s:o,s:o,s:o,s:o}}", "progress", "action", action, "done_bytes",
+                  json_of_u64(now->done_bytes), "total_bytes", json_of_u64(now->total_bytes),
+                  "bytes_per_s", json_of_u64(now->bytes_per_s), "left_ms",
+                  now->left_ms != UINT64_MAX ? json_of_u64(now->left_ms) : json_null(), "sources",
+                  json_of_u64(now->sources), "reason",
+                  json_of_bytes(meshsync_bytes_of(RESTATED(now->reason))));
     char *line = json_dumps(json, JSON_COMPACT);
     json_decref(json);
     return line;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "files/folder.h"
+#include "remedies.h"
 #include "tier/status.h"
 #include "values/values.h"
 
@@ -33,13 +34,13 @@ bool summary_of_contents(struct cli_context *ctx, const meshsync_content_status 
                json_put(object, "sent_bytes", json_of_u64(status->sent_bytes)) &&
                json_put(object, "bytes_per_s", json_of_u64(status->bytes_per_s)) &&
                json_put(object, "sources", json_of_u64(status->sources)) &&
-               json_put(object, "reason", json_string(status->reason));
+               json_put(object, "reason", json_string(RESTATED(status->reason)));
     }
     io_printf(&ctx->io, "contents: %s complete, %s in the store, ",
               group_digits(status->count, text[0]), show_bytes(status->stored_bytes, text[1]));
     summary_print_missing(&ctx->io, status->missing_count, status->missing_bytes);
     if (status->reason[0] != '\0') {
-        io_printf(&ctx->io, "; %s", status->reason);
+        io_printf(&ctx->io, "; %s", RESTATED(status->reason));
     } else if (status->missing_count > 0 && status->bytes_per_s > 0) {
         io_printf(&ctx->io, "; fetching at %s/s", show_bytes(status->bytes_per_s, text[0]));
     }

@@ -7,6 +7,7 @@
 
 #include "health/certificate.h"
 #include "health/liveness.h"
+#include "remedies.h"
 
 enum ready_state { READY_SERVES, READY_JOINING, READY_LEFT, READY_FAILS };
 
@@ -35,7 +36,7 @@ static enum ready_state ready_space(meshsync_space *space, char *reason)
     }
     (void)snprintf(reason, READINESS_REASON_BYTES, "space '%s'%s%s\n", name != NULL ? name : "",
                    cause != NULL ? ": " : " has not had its first sync; ",
-                   cause != NULL ? cause : "run 'meshnode doctor'");
+                   cause != NULL ? RESTATED(cause) : "run 'meshnode doctor'");
     return refusal.reason == MESHSYNC_REFUSAL_LEFT              ? READY_LEFT
            : state.has_data == 0 && error.status == MESHSYNC_OK ? READY_JOINING
                                                                 : READY_FAILS;

@@ -12,6 +12,7 @@
 #include "base/internal_collections.h"
 #include "http/server.h"
 #include "http/sigv4.h"
+#include "remedies.h"
 #include "workcopy/erased_tag.h"
 
 enum { GATEWAY_VISIT_MS = 5000 /* Clients of the Hub wait for 10 seconds. */ };
@@ -199,7 +200,7 @@ bool gateway_is_current(struct request *request)
     }
     return gateway_check(request,
                          meshsync_space_catch_up_get(reading->space, &state, &reading->error)) &&
-           (state.caught_up != 0 || request_refuse(request, 503, "%s", state.message));
+           (state.caught_up != 0 || request_refuse(request, 503, "%s", RESTATED(state.message)));
 }
 
 bool gateway_is_complete(struct request *request)

@@ -23,6 +23,7 @@
 #include "http/receipts.h"
 #include "http/request.h"
 #include "http/server.h"
+#include "remedies.h"
 
 #define IDEMPOTENCY_NOTE "meshsync.request"
 
@@ -352,7 +353,7 @@ static meshsync_status idempotency_find_lost(struct idempotency *own, const stru
     }
     if (gap.caught_up == 0) {
         return daemon_fail(&own->error, MESHSYNC_E_BUSY, "cannot check the Idempotency-Key: %s",
-                           gap.message);
+                           RESTATED(gap.message));
     }
     if (gap.unheard[0] != '\0' && gap.route != MESHSYNC_ROUTE_ASSUMED) {
         return daemon_fail(

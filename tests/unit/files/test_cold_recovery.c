@@ -350,7 +350,7 @@ static void a_silent_member_does_not_prevent_an_erasure(void **state)
     site_bring(FOUNDER, HUB);
     EVENTUALLY(site_erase(HUB, NULL, &error) == MESHSYNC_E_STATE &&
                strstr(error.message, "sync it directly with device ") != NULL);
-    assert_non_null(strstr(error.message, "--replaced'"));
+    assert_non_null(strstr(error.message, "replaced contents"));
     hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
     API_OK(site_erase(HUB, NULL, &error));
     assert_true(hub_status()->count == 1 && objects_bytes() < 150 * KIB);
