@@ -192,7 +192,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_share_evidence", "e2e/test_share_kept", "e2e/test_share_lasting",
         "e2e/test_push_to", "e2e/test_git_history",
         "e2e/test_git_hooks", "e2e/test_git_twin", "e2e/test_cache",
-        "e2e/test_moving_in", "e2e/test_read_versions",
+        "e2e/test_moving_in", "e2e/test_read_versions", "e2e/test_one_team",
         "e2e/test_share_results", "e2e/test_version_commands", "e2e/test_versions_guide",
         "e2e/test_health", "e2e/test_small_devices", "e2e/test_sql_random", "e2e/test_sql_readers",
         "e2e/test_packs", "e2e/test_storage_races", "e2e/test_old_history",

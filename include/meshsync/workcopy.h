@@ -14,6 +14,9 @@
  * two different versions is refused. The calls run `git` if they need to. See
  * docs/reference/pins.md.
  *
+ * A path is a data set with its own members, unless it belongs to a project. All paths of a project
+ * share one space, and so one ticket and one key. Each keeps its own versions, tags and "main".
+ *
  * Each function opens the node, or attaches to the process that runs it, and closes it again.
  * `options`, `report` and `error` may be NULL. A function sets *report even if it fails, so that
  * the caller can list the files or versions at fault. *report is NULL only if the arguments are
@@ -81,7 +84,7 @@ typedef struct meshsync_workcopy_options {
     const meshsync_options *node_options; /**< Options for opening the node, such as its secret. */
     const char *directory; /**< The node's folder. The default is $MESHNODE_DIR, the node that the
                                 path last used, an existing ./meshnode-data, or ~/meshnode-data. */
-    const char *key; /**< Read keys, for use with a temporary node. The default is $MESHNODE_KEY. */
+    const char *key; /**< Read or write keys, for a temporary node. The default is $MESHNODE_KEY. */
     const char *const *peers; /**< Addresses to dial besides the known ones. */
     size_t peers_count;       /**< Number of addresses. */
     const char *at;           /**< pull, clone: the version to get and to pin. */
@@ -172,14 +175,36 @@ typedef struct meshsync_workcopy_report {
     const char *const *renames; /**< diff: NULL, or for each of `files` its other name or "". A
                                      rename is a removed and an added file with equal bytes. */
     const char *patch; /**< diff with MESHSYNC_WORKCOPY_LINES: a unified diff of the text files. */
+    const char *collection; /**< The collection of a project's path, or "" for any other path. */
 } meshsync_workcopy_report;
+
+/**
+ * Create a project, and write `.meshproject` at the top of a Git work tree. The first push of a
+ * path in that work tree then adds it to the project, unless it has its own options->to.
+ *
+ * options->to gives the project a storage. If this node already has the work tree's project, the
+ * call changes only that. The recovery key is saved as by a first push. The report's `path` is the
+ * file, and `created` is 1 for a new project.
+ *
+ * @param[in] directory  Any directory of the work tree, or NULL for the current one.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The directory is not in a Git work tree.
+ * @retval MESHSYNC_E_EXISTS   The work tree has a project that this node has not joined.
+ * @threads Any. Blocks on the disk and on the storage.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_workcopy_project_create(const char *directory, const meshsync_workcopy_options *options,
+                                 meshsync_workcopy_report **report, meshsync_error *error);
 
 /**
  * Record exactly what is in a directory or file, and write its pin. If nothing has changed, no
  * version is made. The report lists the version, or all heads if they are the cause of a failure.
  *
  * The first push of a path writes a recovery key to a private file, which the last note of the
- * report names. See docs/guides/access.md.
+ * report names. A path of a project needs none. With a write key, a push succeeds only once the
+ * storage or a member holds the version. See docs/guides/access.md.
  *
  * @param[in] path  NULL stands for all pins, as in meshsync_workcopy_pull().
  *
@@ -232,9 +257,10 @@ meshsync_workcopy_pull(const char *path, const meshsync_workcopy_options *option
                        meshsync_workcopy_report **report, meshsync_error *error);
 
 /**
- * Join a pushed path with a ticket, and pull it as meshsync_workcopy_pull() does.
+ * Join a pushed path or a project with a ticket, and pull as meshsync_workcopy_pull() does.
  *
- * @param[in] path  The destination, or NULL for the name under which the path was first pushed.
+ * @param[in] path  The destination, or NULL for the name under which the path was first pushed. For
+ *                  a project, NULL pulls each of its pins here, and each gets a report.
  *
  * @threads Any. Blocks on the disk and on peers.
  * @since 0.5
@@ -298,7 +324,9 @@ meshsync_workcopy_prune(const char *path, uint64_t keep, const meshsync_workcopy
 
 /**
  * Find the node and the space of a pushed path, for example to invite somebody. The report has
- * `directory`, `space`, `version` and `pinned`.
+ * `directory`, `space`, `collection`, `version` and `pinned`.
+ *
+ * @param[in] path  NULL stands for the project of the current directory.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The path was never pushed or pulled, or the node lacks it.
@@ -329,6 +357,27 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_workcopy_space_log(
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_workcopy_space_diff(meshsync_space *space, const char *before, const char *after,
                              meshsync_workcopy_report **report, meshsync_error *error);
+
+/**
+ * Like meshsync_workcopy_space_log(), for the path of a project that has this collection. NULL or
+ * "" selects the only path of any other space.
+ *
+ * @threads Any. Reads the store.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_workcopy_collection_log(meshsync_space *space, const char *collection,
+                                 meshsync_workcopy_report **report, meshsync_error *error);
+
+/**
+ * Like meshsync_workcopy_space_diff(), for a path as in meshsync_workcopy_collection_log().
+ *
+ * @threads Any. Reads the store.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_workcopy_collection_diff(
+    meshsync_space *space, const char *collection, const char *before, const char *after,
+    meshsync_workcopy_report **report, meshsync_error *error);
 
 /** Receives the absolute path of a file. Returns 0 to continue, or else cancels the call. */
 typedef int32_t (*meshsync_workcopy_file_fn)(void *user, const char *path);

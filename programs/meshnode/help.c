@@ -31,7 +31,7 @@ static const struct {
 } help_groups[] = {
     {"sharing",
      "Sharing, and versions of a data set",
-     {"share", "clone", "push", "pull", "log", "ls", "cat", "prune", "git*"}},
+     {"share", "clone", "project*", "push", "pull", "log", "ls", "cat", "prune", "git*"}},
     {"files", "Folders and files", {"folder*", "content*"}},
     {"data",
      "Keys, rows and collections",

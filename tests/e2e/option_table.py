@@ -568,6 +568,8 @@ COMMANDS["push"] = Command("push absent", {
     **dict.fromkeys(("tag", "message", "only"), PUSHED_NAME),
     **dict.fromkeys(("force", "detach", "copy-links", "approve"), PUSHED_FLAG),
     "replace-unpulled": replace(PUSHED_FLAG, shown_by="tests/e2e/test_pull.py")})
+COMMANDS["project create"] = Command("project create absent", {
+    **borrowed("run", "encrypt cost verbose"), "to": STORED_URL, "timeout": REMOTE["timeout"]})
 COMMANDS["pull"] = Command("pull absent", {
     **REMOTE, **SELECTION, "force": PUSHED_FLAG, "merge": PUSHED_FLAG,
     "fetch": replace(PUSHED_NAME, shown_by="tests/e2e/test_cache.py")})

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Data follows Git. Three people run random Git operations on a repository with three pushed paths,
+"""Data follows Git. Three people run random Git operations on a project with three pushed paths,
 and on a twin that commits the same files directly. Both must have the same files after each pull,
 and conflict on the same files. With `git install`, nobody pulls except to resolve a conflict.
 
@@ -28,15 +28,6 @@ CONFIG = """[user]\nname = test\nemail = test@example.com
 [maintenance]\nauto = false
 [sequence]\neditor = sed -i '/^pick/a break'
 """
-
-
-def share_paths(owner, others, storage):
-    """Gives everybody the paths. The owner has their first files, and the others an empty clone."""
-    for path in PATHS:
-        owner.must("push", path, "--to", f"{storage}-{os.path.basename(path)}", cwd="real")
-        ticket = owner.must("share", path, "--write", cwd="real").out.split()[2]
-        for user in others:
-            user.must("clone", ticket, f"joined/{path}")
 
 
 class Checkout:
@@ -256,14 +247,18 @@ class Run:
         for path in PATHS:
             for name in ("kept", *FILES[::2]):
                 first.write(f"{path}/{name}", f"{path} {name}\n")
-        share_paths(users[0], users[1:], place.path("storage"))
+        first.meshnode("project", "create", "--to", place.path("storage"))
+        first.meshnode("push", *PATHS)
+        ticket = first.meshnode("share", "--write").out.split()[2]
         first.both("add", "-A")
         first.record()
         first.push()
         for checkout in self.checkouts:
             for side in SIDES if checkout is not first else ():
                 checkout.user.git("clone", place.path(f"{side}.git"), side, cwd=".")
-            checkout.meshnode("pull")
+            if checkout is not first:
+                checkout.meshnode("clone", ticket)
+            checkout.compare()
             if is_installed:
                 checkout.meshnode("git", "install")
             checkout.commit()

@@ -126,7 +126,7 @@ def pins(ada):
     ada.checks.equal((ada.home / "d.mesh").read_bytes(), windows, "an equal pin is not rewritten")
     for text, says in ((pin + "endpoint: x\n", "'endpoint'"), (pin + "path: ../x\n", "'path'"),
                        (pin + "address: unix:own.sock\n", "line"), (pin + pin, "repeated"),
-                       (pin.replace("pin: 1", "pin: 2"), "later release"), (pin[:-9], "line"),
+                       (pin.replace("pin: 1", "pin: 3"), "later release"), (pin[:-9], "line"),
                        (pin.replace("push-", "\x1b[2J"), "line"), ("", "lacks"),
                        (re.sub("hash: .*", "hash: " + "0" * 64, pin), "hash"),
                        (re.sub("push-.*", "push-" + "0" * 16, pin), "where it was pushed"),

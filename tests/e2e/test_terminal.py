@@ -55,6 +55,7 @@ def cases(world):
         "share": [Case(EVIL + "?")],
         "clone": [quiet(EVIL, EVIL)],
         "push": [Case(EVIL + "?")],  # test_version_commands.py has hostile files and messages.
+        "project create": [Case(EVIL + "?")],
         "pull": [Case(EVIL + "?")],
         "log": [Case(EVIL + "?")],
         "ls": [Case(EVIL + "?")],

@@ -23,7 +23,7 @@ LINES = {
     "watch": "s --from start --limit 1", "conflicts": "s", "wait": "s", "sync": "", "run": "",
     "diff": "s", "tag": "s new", "undo": "s --dry-run", "collection": "s policy --type register",
     "lineage": "s r", "profile": "s r", "sql": "s SELECT*FROM\"r\"",
-    "share": "no-such-folder", "clone": "no-ticket copy",
+    "share": "no-such-folder", "clone": "no-ticket copy", "project create": "absent",
     "push": "absent/x", "pull": "absent/x", "log": "absent/x", "prune": "absent/x --keep 1",
     "ls": "./absent", "cat": "./absent", "rules": "s r", "quarantine": "s r",
     "branch": "s r copy", "space caught-up": "s", "space resync": "s",
@@ -93,7 +93,7 @@ def durations(checks, node, uses):
         if name == "run":
             checks.that(node.start(extra=(option, "P1DT12H")) and node.stop() == 0, f"run {option}")
         elif name in ("share", "clone", "push", "pull", "log", "ls", "cat", "prune",
-                      "storage sync"):
+                      "project create", "storage sync"):
             # They get as far as their first argument.
             answer = ask(node, name, option, "PT1H30M")
             checks.that(answer.error() and option not in answer.err, f"{name} {option}", answer)

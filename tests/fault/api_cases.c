@@ -974,13 +974,7 @@ const struct api_case api_cases[] = {
      "meshsync_folder_wait",
      case_folder},
     {"meshsync_workcopy_push meshsync_workcopy_report_free", case_push},
-    {"meshsync_workcopy_pull meshsync_workcopy_clone meshsync_workcopy_status "
-     "meshsync_workcopy_log meshsync_workcopy_diff meshsync_workcopy_prune "
-     "meshsync_workcopy_locate meshsync_workcopy_space_log meshsync_workcopy_space_diff "
-     "meshsync_workcopy_erased_files meshsync_workcopy_open meshsync_workcopy_open_named "
-     "meshsync_workcopy_find meshsync_workcopy_list meshsync_workcopy_read "
-     "meshsync_workcopy_close",
-     case_pushed},
+    {case_pushed_functions, case_pushed},
     {"meshsync_storage_add meshsync_storage_remove meshsync_storage_locate meshsync_storage_sync "
      "meshsync_storage_get meshsync_storage_unconfirmed_at meshsync_storage_confirm "
      "meshsync_storage_register meshsync_storage_wait meshsync_storage_recover "

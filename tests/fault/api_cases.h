@@ -55,6 +55,7 @@ meshsync_status case_storage(struct api_world *world);
 
 /* api_cases_workcopy.c */
 meshsync_status case_push(struct api_world *world);
+extern const char case_pushed_functions[];
 meshsync_status case_pushed(struct api_world *world);
 
 #endif

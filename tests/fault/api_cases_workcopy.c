@@ -63,6 +63,15 @@ static meshsync_status read_pushed(const char *path, const meshsync_workcopy_opt
     return status;
 }
 
+const char case_pushed_functions[] =
+    "meshsync_workcopy_pull meshsync_workcopy_clone meshsync_workcopy_status "
+    "meshsync_workcopy_log meshsync_workcopy_diff meshsync_workcopy_prune "
+    "meshsync_workcopy_locate meshsync_workcopy_space_log meshsync_workcopy_space_diff "
+    "meshsync_workcopy_erased_files meshsync_workcopy_open meshsync_workcopy_open_named "
+    "meshsync_workcopy_find meshsync_workcopy_list meshsync_workcopy_read "
+    "meshsync_workcopy_close meshsync_workcopy_project_create meshsync_workcopy_collection_log "
+    "meshsync_workcopy_collection_diff";
+
 meshsync_status case_pushed(struct api_world *world)
 {
     meshsync_workcopy_options options = {.size = sizeof options, .node = world->nodes[0]};
@@ -73,6 +82,7 @@ meshsync_status case_pushed(struct api_world *world)
     api_join(path, world->folder, "pushed");
     assert_int_not_equal(meshsync_workcopy_clone("no ticket", path, &options, NULL, NULL),
                          MESHSYNC_OK);
+    assert_int_not_equal(meshsync_workcopy_project_create(path, &options, NULL, NULL), MESHSYNC_OK);
     meshsync_status status = meshsync_workcopy_locate(path, &options, &report, error);
     AND_THEN(meshsync_space_find(options.node, report->space, &space, error));
     meshsync_workcopy_report_free(report);
@@ -84,5 +94,7 @@ meshsync_status case_pushed(struct api_world *world)
     AND_THEN(meshsync_workcopy_diff(path, "main", NULL, &options, NULL, error));
     AND_THEN(meshsync_workcopy_erased_files(space, refuse_file, NULL, error));
     AND_THEN(meshsync_workcopy_space_log(space, NULL, error));
+    AND_THEN(meshsync_workcopy_collection_log(space, "files", NULL, error));
+    AND_THEN(meshsync_workcopy_collection_diff(space, NULL, "main", "main", NULL, error));
     return AND_THEN(meshsync_workcopy_space_diff(space, "", "main", NULL, error));
 }

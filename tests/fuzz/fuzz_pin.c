@@ -1,27 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzzes the pin and the record of a working copy. Whatever is accepted must survive a rewrite, and
- * no message may carry a control character. */
+/* Fuzzes the pin, the file of a project and the record of a working copy. Whatever is accepted must
+ * survive a rewrite, and no message may carry a control character. */
 #include <stdlib.h>
 
 #include "workcopy/pin.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void check_pin(meshsync_bytes input, struct msy_buf *out)
+static meshsync_status parse(bool is_project, meshsync_bytes text, struct msy_wc_pin *pin,
+                             meshsync_error *error)
+{
+    return is_project ? msy_wc_project_parse(text, pin, error)
+                      : msy_wc_pin_parse(text, "d", pin, error);
+}
+
+static void check_pin(bool is_project, meshsync_bytes input, struct msy_buf *out)
 {
     struct msy_wc_pin pin, again;
     meshsync_error error = {0};
     char shown[sizeof error.message];
-    const meshsync_status status = msy_wc_pin_parse(input, "d", &pin, &error);
+    const meshsync_status status = parse(is_project, input, &pin, &error);
     msy_text_escape(error.message, shown, sizeof shown);
     if (status != error.status || strcmp(shown, error.message) != 0) {
         abort();
     }
     if (status == MESHSYNC_OK &&
-        (msy_wc_pin_format(&pin, out) != MESHSYNC_OK ||
-         msy_wc_pin_parse(msy_buf_bytes(out), "d", &again, NULL) != MESHSYNC_OK ||
+        ((is_project ? msy_wc_project_format : msy_wc_pin_format)(&pin, out) != MESHSYNC_OK ||
+         parse(is_project, msy_buf_bytes(out), &again, NULL) != MESHSYNC_OK ||
          memcmp(&pin.version, &again.version, sizeof pin.version) != 0 ||
-         memcmp(pin.space, again.space, sizeof pin.space) != 0 ||
+         !MSY_WC_SAME_DATA(&pin, &again) ||
+         (pin.collection[0] != '\0' && (is_project || !msy_wc_is_collection(pin.collection))) ||
          strcmp(pin.storage, again.storage) != 0 ||
          (pin.storage[0] != '/' && strchr(pin.storage, '?') != NULL) ||
          memcmp(pin.addresses, again.addresses, sizeof pin.addresses) != 0)) {
@@ -49,7 +57,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct msy_buf out;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_buf_init(&out, &alloc, 1 << 20);
-    check_pin(msy_bytes(data, size), &out);
+    check_pin(false, msy_bytes(data, size), &out);
+    msy_buf_reset(&out);
+    check_pin(true, msy_bytes(data, size), &out);
     msy_buf_reset(&out);
     check_record(msy_bytes(data, size), &out);
     msy_buf_fini(&out);

@@ -11,6 +11,7 @@
 #include "fs/fs.h"
 #include "fs/tree.h"
 #include "node/git_ignore.h"
+#include "workcopy/report.h"
 
 struct pins_request {
     struct msy_buf *paths;
@@ -132,33 +133,43 @@ static meshsync_status pins_select(struct msy_wc_call *call, const void *argumen
                : MESHSYNC_OK;
 }
 
+meshsync_status msy_wc_run_each(const struct msy_wc_command *command, const struct msy_buf *paths,
+                                const meshsync_workcopy_options *options,
+                                meshsync_workcopy_report **report, meshsync_error *error)
+{
+    meshsync_workcopy_report *last = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t at = 0; at < paths->len;) {
+        meshsync_workcopy_report *next = NULL;
+        const char *path = (const char *)paths->data + at;
+        const meshsync_status own =
+            msy_wc_run(command, path, options, &next, status == MESHSYNC_OK ? error : NULL);
+        status = status == MESHSYNC_OK ? own : status;
+        if (last != NULL) {
+            last->next = next;
+        } else {
+            msy_wc_report_replace(report, next);
+        }
+        last = next;
+        at = next == NULL || own == MESHSYNC_E_CANCELLED ? paths->len : at + strlen(path) + 1;
+    }
+    return status;
+}
+
 meshsync_status msy_wc_run_all(const struct msy_wc_command *command, bool needs_files,
                                const meshsync_workcopy_options *options,
                                meshsync_workcopy_report **report, meshsync_error *error)
 {
     const struct msy_wc_command select = {command->name, command->takes, pins_select};
-    meshsync_workcopy_report *first = NULL, *last = NULL;
+    meshsync_workcopy_report *first = NULL;
     struct msy_alloc alloc;
     struct msy_buf paths;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_buf_init(&paths, &alloc, MSY_WC_PINS_BYTES_MAX);
     const struct pins_request request = {&paths, needs_files};
     meshsync_status status = msy_wc_run(&select, &request, options, &first, error);
-    for (size_t at = status == MESHSYNC_OK ? 0 : paths.len; at < paths.len;) {
-        meshsync_workcopy_report *next = NULL;
-        const char *path = (const char *)paths.data + at;
-        const meshsync_status own =
-            msy_wc_run(command, path, options, &next, status == MESHSYNC_OK ? error : NULL);
-        status = status == MESHSYNC_OK ? own : status;
-        if (last == NULL) {
-            meshsync_workcopy_report_free(first);
-            first = next;
-        } else {
-            last->next = next;
-        }
-        last = next;
-        at = next == NULL || own == MESHSYNC_E_CANCELLED ? paths.len : at + strlen(path) + 1;
-    }
+    status =
+        status == MESHSYNC_OK ? msy_wc_run_each(command, &paths, options, &first, error) : status;
     msy_buf_fini(&paths);
     if (report != NULL) {
         *report = first;

@@ -12,8 +12,13 @@ enum { MSY_WC_PINS_BYTES_MAX = 16 << 20 }; /* The paths of about 100,000 pins. *
  * `descends`, those below it. */
 meshsync_status msy_wc_find_pins(bool descends, struct msy_buf *paths, meshsync_error *error);
 
-/* Runs a command, whose argument is a path, for each of those pins, and chains the reports. Returns
- * the first failure. With `needs_files`, it passes over the paths that were never pulled here. */
+/* Runs a command, whose argument is a path, for each path in such a buffer. Their chained reports
+ * replace *report, unless there are none. Returns the first failure. */
+meshsync_status msy_wc_run_each(const struct msy_wc_command *command, const struct msy_buf *paths,
+                                const meshsync_workcopy_options *options,
+                                meshsync_workcopy_report **report, meshsync_error *error);
+/* The same for all of those pins. With `needs_files`, it passes over the paths that were never
+ * pulled here. */
 meshsync_status msy_wc_run_all(const struct msy_wc_command *command, bool needs_files,
                                const meshsync_workcopy_options *options,
                                meshsync_workcopy_report **report, meshsync_error *error);

@@ -11,8 +11,6 @@
 #include "workcopy/key_node.h"
 #include "workcopy/pin.h"
 
-enum { MSY_WC_NAME_BYTES = MESHSYNC_NAME_BYTES_MAX + 1 };
-
 /* The call's use of its storage, which storage.h sets. With a read key, the temporary node reads
  * the log itself, so `session` stays NULL. */
 struct msy_wc_storage {
@@ -34,6 +32,9 @@ struct msy_wc_call {
     struct msy_wc_record record;
     struct msy_wc_pin pin;
     meshsync_error pin_error; /* Its status is OK, E_NOT_FOUND or E_CONFLICT (Git's markers). */
+    /* That of the pin, or else of the record. In a project, "" makes versions.h see the versions of
+     * all paths, and take and return names as they are stored. */
+    char collection[MSY_WC_COLLECTION_BYTES];
 
     /* Set by session.h. The handles are public ones. */
     meshsync_node *node;

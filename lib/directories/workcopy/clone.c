@@ -8,17 +8,18 @@
 #include "bucket/bucket.h"
 #include "node/git_ignore.h"
 #include "secure/ticket_format.h"
+#include "workcopy/all_pins.h"
 #include "workcopy/new_space.h"
+#include "workcopy/project_file.h"
 #include "workcopy/pull.h"
 #include "workcopy/report.h"
 #include "workcopy/session.h"
 #include "workcopy/summary.h"
 
-enum { CLONE_PINS_BYTES_MAX = 16 << 20 };
-
 struct clone_arguments {
     const char *ticket, *path;
-    char *learned; /* Receives the default path if another command has locked it. */
+    char *learned;        /* Receives the default path if another command has locked it. */
+    struct msy_buf *pins; /* Receives those of a project, which remain to be pulled. */
 };
 
 struct clone {
@@ -29,6 +30,7 @@ struct clone {
     struct msy_wc_pin pin;
     char path[PATH_MAX];
     char *learned;
+    struct msy_buf *pins;
     bool has_sought, has_opened; /* The search for a pin, and the opening of the path, are done. */
     meshsync_error failure;      /* Of those steps. */
     bool has_joined;             /* True if this call has made the node join. */
@@ -60,7 +62,7 @@ static meshsync_status clone_find_pin(struct clone *clone)
         !is_in_git) {
         return MESHSYNC_OK;
     }
-    msy_buf_init(&paths, clone->call->alloc, CLONE_PINS_BYTES_MAX);
+    msy_buf_init(&paths, clone->call->alloc, MSY_WC_PINS_BYTES_MAX);
     const meshsync_status status = msy_wc_pin_find_all(".", &paths, clone->call->error);
     for (size_t at = 0; at < paths.len && !clone_has_pin(clone, (char *)paths.data + at, true);) {
         at += strlen((char *)paths.data + at) + 1;
@@ -72,6 +74,9 @@ static meshsync_status clone_find_pin(struct clone *clone)
 static void clone_begin_pin(struct clone *clone)
 {
     struct msy_wc_pin *pin = &clone->call->pin;
+    if (memcmp(pin->space, clone->ticket.space, sizeof pin->space) != 0) {
+        pin->collection[0] = clone->call->collection[0] = '\0';
+    }
     memcpy(pin->space, clone->ticket.space, sizeof pin->space);
     for (uint32_t i = 0; i < clone->ticket.addresses_count; i++) {
         if (strcmp(clone->ticket.addresses[i], clone->ticket.relay_address) != 0) {
@@ -208,6 +213,9 @@ static meshsync_status clone_use_summary(struct msy_wc_call *call, struct msy_wc
     struct clone *clone = call->shortcut_user;
     meshsync_status status = clone_learn_space(clone);
     status = status == MESHSYNC_OK ? clone_open_known(clone) : status;
+    if (status == MESHSYNC_OK && found->manifest.is_project && call->collection[0] == '\0') {
+        return MESHSYNC_E_END;
+    }
     if (status == MESHSYNC_OK && found->is_vouched) {
         status = clone_open_default(clone, found->manifest.name);
     }
@@ -250,13 +258,125 @@ static bool clone_is_refused(const struct clone *clone, meshsync_status status)
              (status == MESHSYNC_E_NOT_FOUND && call->options.at != NULL)));
 }
 
+/* ---- Projects ---- */
+
+/* Lists the pins of the ticket's project that are here. Sets *has_file if .meshproject names it. */
+static meshsync_status clone_find_project(struct clone *clone, bool *has_file)
+{
+    struct msy_wc_call *call = clone->call;
+    struct msy_buf *pins = clone->pins;
+    *has_file = getcwd(call->scratch, PATH_MAX) != NULL &&
+                msy_wc_project_read(call->alloc, call->scratch, &clone->pin, NULL) == MESHSYNC_OK &&
+                memcmp(clone->pin.space, clone->ticket.space, sizeof clone->pin.space) == 0;
+    const meshsync_status status = msy_wc_find_pins(false, pins, call->error);
+    const size_t end = status == MESHSYNC_OK ? pins->len : 0;
+    pins->len = 0;
+    for (size_t at = 0, size = 0; at < end; at += size) {
+        const char *pin = (const char *)pins->data + at;
+        size = strlen(pin) + 1;
+        memset(&clone->pin, 0, sizeof clone->pin);
+        const meshsync_status read =
+            msy_wc_place_open(&clone->place, call->alloc, pin, NULL) == MESHSYNC_OK
+                ? msy_wc_pin_read(&clone->place, &clone->pin, NULL)
+                : MESHSYNC_E_INVALID;
+        msy_wc_place_close(&clone->place);
+        /* A damaged pin may be the project's, so its pull must report it. */
+        if (read == MESHSYNC_OK || read == MESHSYNC_E_CONFLICT
+                ? clone->pin.collection[0] != '\0' &&
+                      memcmp(clone->pin.space, clone->ticket.space, sizeof clone->pin.space) == 0
+                : *has_file) {
+            memmove(pins->data + pins->len, pin, size);
+            pins->len += size;
+        }
+    }
+    return status;
+}
+
+static meshsync_status clone_join_project(struct clone *clone, const char *text, bool has_file)
+{
+    struct msy_wc_call *call = clone->call;
+    meshsync_status status = has_file
+                                 ? msy_wc_project_open(call, ".", true)
+                                 : msy_wc_open_path(call, (const char *)clone->pins->data, true);
+    clone_begin_pin(clone);
+    status =
+        status == MESHSYNC_OK ? msy_wc_open_node(call, MSY_WC_WRITES | MSY_WC_CREATES) : status;
+    status = status == MESHSYNC_OK ? clone_join(clone, text) : status;
+    status = status == MESHSYNC_OK && has_file ? msy_wc_project_remember(call) : status;
+    return status == MESHSYNC_OK ? msy_wc_pull_begin(call, &clone->manifest) : status;
+}
+
+/* Tells how well the destination names the project's path in call->collection. */
+static meshsync_status clone_rank_path(struct clone *clone, uint32_t *rank)
+{
+    struct msy_wc_call *call = clone->call;
+    const meshsync_status status = msy_wc_project_path(call, clone->path);
+    const char *slash = strrchr(clone->path, '/');
+    const size_t len = strlen(clone->path), whole = strlen(call->place.path);
+    const char *end = call->place.path + (len < whole ? whole - len : 0);
+    *rank = len < whole && end[-1] == '/' && strcmp(end, clone->path) == 0 ? 2 + (uint32_t)len
+            : strcmp(call->place.name, call->collection) == 0
+                ? 2
+                : slash != NULL && strcmp(call->place.name, slash + 1) == 0;
+    return status;
+}
+
+/* Without a pin, the destination's name selects a path of the project. */
+static meshsync_status clone_choose_path(struct clone *clone)
+{
+    struct msy_wc_call *call = clone->call;
+    meshsync_collection_info info = {.size = sizeof info};
+    char example[MSY_WC_SHOWN_BYTES] = "";
+    uint32_t best = 0, count = 0, rank = 0;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK &&
+         (status = meshsync_collection_at(call->space, i, &info, call->error)) == MESHSYNC_OK;
+         i++) {
+        if (!msy_wc_is_collection(info.name)) {
+            continue;
+        }
+        memcpy(call->collection, info.name, sizeof call->collection);
+        status = clone_rank_path(clone, &rank);
+        (void)msy_wc_show(clone->path, example);
+        count = rank > best ? 1 : count + (rank == best);
+        if (rank > best) {
+            best = rank;
+            memcpy(call->pin.collection, call->collection, sizeof call->collection);
+        }
+    }
+    memcpy(call->collection, call->pin.collection, sizeof call->collection);
+    if (status != MESHSYNC_E_END || (best > 0 && count == 1)) {
+        return status != MESHSYNC_E_END ? status : msy_wc_manifest_read(call, &clone->manifest);
+    }
+    return msy_fail(call->error, MESHSYNC_E_INVALID,
+                    "this is a project with several paths; clone it in its Git checkout without a "
+                    "path%s%s",
+                    example[0] != '\0' ? ", or name one of them, such as " : "", example);
+}
+
 static meshsync_status clone_work(struct clone *clone, const char *text)
 {
     struct msy_wc_call *call = clone->call;
     const bool is_key = strncmp(text, "msk", 3) == 0;
+    bool has_file = false;
     meshsync_status status =
-        is_key ? clone_open_key(clone, text)
-               : msy_ticket_decode(text, strlen(text), &clone->ticket, call->error);
+        is_key ? MESHSYNC_OK : msy_ticket_decode(text, strlen(text), &clone->ticket, call->error);
+    /* Opening the key explains what is wrong with it. */
+    if (status == MESHSYNC_OK && clone->path[0] == '\0' &&
+        (!is_key || msy_read_key_decode(text, strlen(text), &clone->ticket, NULL) == MESHSYNC_OK)) {
+        status = clone_find_project(clone, &has_file);
+    }
+    if (status == MESHSYNC_OK && !is_key && (has_file || clone->pins->len > 0)) {
+        return clone_join_project(clone, text, has_file);
+    }
+    if (status != MESHSYNC_OK || clone->pins->len > 0) {
+        return status;
+    }
+    if (is_key) {
+        msy_ticket_wipe(&clone->ticket);
+        status = clone_open_key(clone, text);
+    }
     if (call->key.took_shortcut) {
         return status;
     }
@@ -266,6 +386,10 @@ static meshsync_status clone_work(struct clone *clone, const char *text)
         status = status == MESHSYNC_OK ? clone_join(clone, text) : status;
     }
     status = status == MESHSYNC_OK ? msy_wc_pull_begin(call, &clone->manifest) : status;
+    if (status == MESHSYNC_OK && clone->manifest.is_project && call->collection[0] == '\0' &&
+        call->pin_error.status == MESHSYNC_E_NOT_FOUND) {
+        status = clone_choose_path(clone);
+    }
     status = status == MESHSYNC_OK ? clone_open_default(clone, clone->manifest.name) : status;
     return status == MESHSYNC_OK ? clone_pull(clone) : status;
 }
@@ -288,6 +412,7 @@ static meshsync_status clone_run(struct msy_wc_call *call, const void *arguments
     }
     clone->call = call;
     clone->learned = given->learned;
+    clone->pins = given->pins;
     (void)snprintf(clone->path, PATH_MAX, "%s", given->path != NULL ? given->path : "");
     const meshsync_status status = clone_work(clone, given->ticket);
     if (clone->has_joined && clone_is_refused(clone, status) && msy_wc_undo_join(call->space)) {
@@ -298,20 +423,56 @@ static meshsync_status clone_run(struct msy_wc_call *call, const void *arguments
     return status;
 }
 
+/* Each pull uses the key, or the node that has just joined. */
+static meshsync_status clone_pull_pins(const struct clone_arguments *given,
+                                       const meshsync_workcopy_options *options,
+                                       meshsync_workcopy_report **report, meshsync_error *error)
+{
+    meshsync_workcopy_options full = {.size = sizeof full};
+    struct msy_alloc *alloc = given->pins->alloc;
+    char *directory = msy_new(alloc, PATH_MAX); /* The first pull replaces the report. */
+    if (directory == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    meshsync_status status = msy_wc_read_options(&msy_wc_pull_command, options, &full, error);
+    (void)snprintf(directory, PATH_MAX, "%s", (*report)->directory);
+    full.size = sizeof full;
+    full.directory = full.node == NULL && directory[0] != '\0' ? directory : full.directory;
+    full.key = (*report)->space[0] == '\0' ? given->ticket : "";
+    if (status == MESHSYNC_OK) {
+        status = msy_wc_run_each(&msy_wc_pull_command, given->pins, &full, report, error);
+    }
+    msy_free(alloc, directory, PATH_MAX);
+    return status;
+}
+
 meshsync_status meshsync_workcopy_clone(const char *ticket, const char *path,
                                         const meshsync_workcopy_options *options,
                                         meshsync_workcopy_report **report, meshsync_error *error)
 {
     static const struct msy_wc_command command = {
         "clone", MSY_WC_PULL_TAKES & ~MESHSYNC_WORKCOPY_FETCH, clone_run};
+    meshsync_workcopy_report *first = NULL;
     char learned[NAME_MAX + 1] = "";
-    struct clone_arguments given = {ticket, path, learned};
-    const meshsync_status status = msy_wc_run(&command, &given, options, report, error);
-    if (learned[0] == '\0') {
-        return status;
+    struct msy_alloc alloc;
+    struct msy_buf pins;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&pins, &alloc, MSY_WC_PINS_BYTES_MAX);
+    struct clone_arguments given = {ticket, path, learned, &pins};
+    meshsync_status status = msy_wc_run(&command, &given, options, &first, error);
+    if (learned[0] != '\0') {
+        /* That command may be waiting for the node, so the path's lock must come first. */
+        meshsync_workcopy_report_free(first);
+        given.path = learned;
+        status = msy_wc_run(&command, &given, options, &first, error);
     }
-    /* That command may be waiting for the node, so the path's lock must come first. */
-    meshsync_workcopy_report_free(report != NULL ? *report : NULL);
-    given.path = learned;
-    return msy_wc_run(&command, &given, options, report, error);
+    status = status == MESHSYNC_OK && pins.len > 0 ? clone_pull_pins(&given, options, &first, error)
+                                                   : status;
+    msy_buf_fini(&pins);
+    if (report != NULL) {
+        *report = first;
+    } else {
+        meshsync_workcopy_report_free(first);
+    }
+    return status;
 }

@@ -201,11 +201,20 @@ meshsync_status meshsync_workcopy_diff(const char *path, const char *before, con
     return msy_wc_run(&compare_diff, &request, options, report, error);
 }
 
+meshsync_status meshsync_workcopy_collection_diff(meshsync_space *space, const char *collection,
+                                                  const char *before, const char *after,
+                                                  meshsync_workcopy_report **report,
+                                                  meshsync_error *error)
+{
+    const struct compare_request request = {
+        .subject = {.space = space, .collection = collection, .is_space = true},
+        .names = {before, after}};
+    return msy_wc_run(&compare_diff, &request, NULL, report, error);
+}
+
 meshsync_status meshsync_workcopy_space_diff(meshsync_space *space, const char *before,
                                              const char *after, meshsync_workcopy_report **report,
                                              meshsync_error *error)
 {
-    const struct compare_request request = {.subject = {.space = space, .is_space = true},
-                                            .names = {before, after}};
-    return msy_wc_run(&compare_diff, &request, NULL, report, error);
+    return meshsync_workcopy_collection_diff(space, NULL, before, after, report, error);
 }

@@ -189,7 +189,8 @@ static meshsync_status paths_report(const struct paths *at)
     const struct msy_wc_ref *version = &call->record.state.base;
     meshsync_status status = msy_wc_listing_load(call, version, &base);
     if (status == MESHSYNC_OK) {
-        status = msy_wc_erased_files(call, MSY_WC_FILES, version->name, &base, &erased);
+        status = msy_wc_erased_files(call, msy_wc_files_of(call->collection), version->name, &base,
+                                     &erased);
     }
     for (uint32_t i = 0; status == MESHSYNC_OK && i < files->count; i++) {
         struct msy_wc_entry entry;
@@ -217,6 +218,7 @@ static meshsync_status paths_visit(const struct paths *at, const char *path)
         if (status == MESHSYNC_OK &&
             memcmp(call->record.state.space, meshsync_space_id(call->space),
                    MESHSYNC_SPACE_ID_BYTES) == 0) {
+            memcpy(call->collection, call->record.state.collection, sizeof call->collection);
             status = paths_report(at);
         }
         msy_wc_record_close(&call->record);

@@ -122,6 +122,7 @@ static meshsync_status hooks_check(struct msy_wc_call *call, const void *argumen
         return status;
     }
     msy_error_clear(&call->pin_error);
+    memcpy(call->collection, call->pin.collection, sizeof call->collection);
     status = msy_wc_open_space(call, MSY_WC_WRITES | MSY_WC_OR_READS);
     if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_E_REFUSED && call->space == NULL)) {
         return MESHSYNC_OK;

@@ -51,7 +51,8 @@ static bool naming_is_same(const struct msy_wc_ref *a, const struct msy_wc_ref *
 static meshsync_status naming_check_pin(struct naming *naming)
 {
     struct msy_wc_call *call = naming->call;
-    if (memcmp(naming->pin.space, meshsync_space_id(call->space), sizeof naming->pin.space) != 0) {
+    if (memcmp(naming->pin.space, meshsync_space_id(call->space), sizeof naming->pin.space) != 0 ||
+        strcmp(naming->pin.collection, call->collection) != 0) {
         return msy_fail(call->error, MESHSYNC_E_INVALID,
                         "in the Git revision \"%s\", '%s.mesh' pins another data set; check that "
                         "revision out, and pull",

@@ -314,12 +314,20 @@ meshsync_status meshsync_workcopy_log(const char *path, const meshsync_workcopy_
     return msy_wc_run(&history_log, &request, options, report, error);
 }
 
+meshsync_status meshsync_workcopy_collection_log(meshsync_space *space, const char *collection,
+                                                 meshsync_workcopy_report **report,
+                                                 meshsync_error *error)
+{
+    const struct history_request request = {
+        .subject = {.space = space, .collection = collection, .is_space = true}};
+    return msy_wc_run(&history_log, &request, NULL, report, error);
+}
+
 meshsync_status meshsync_workcopy_space_log(meshsync_space *space,
                                             meshsync_workcopy_report **report,
                                             meshsync_error *error)
 {
-    const struct history_request request = {.subject = {.space = space, .is_space = true}};
-    return msy_wc_run(&history_log, &request, NULL, report, error);
+    return meshsync_workcopy_collection_log(space, NULL, report, error);
 }
 
 meshsync_status meshsync_workcopy_prune(const char *path, uint64_t keep,

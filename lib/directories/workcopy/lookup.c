@@ -13,6 +13,7 @@
 #include "workcopy/all_pins.h"
 #include "workcopy/pin.h"
 #include "workcopy/project.h"
+#include "workcopy/project_file.h"
 
 struct lookup_copy {
     struct msy_wc_place place;
@@ -30,14 +31,28 @@ struct lookup_search {
 static meshsync_status lookup_read(struct lookup_copy *copy, const char *given,
                                    struct msy_wc_lookup *found, meshsync_error *error)
 {
-    const struct msy_wc_state *state = &copy->record.state;
+    struct msy_wc_state *state = &copy->record.state;
     meshsync_status status = msy_wc_record_open(&copy->record, &copy->place, false, error);
     if (status == MESHSYNC_OK) {
-        const meshsync_status pinned = msy_wc_pin_read(&copy->place, &copy->pin, error);
+        memcpy(found->path, copy->place.parent, sizeof found->path);
+        const meshsync_status pinned =
+            found->is_project
+                ? msy_wc_project_read(copy->place.alloc, found->path, &copy->pin, error)
+                : msy_wc_pin_read(&copy->place, &copy->pin, error);
         const bool has_pin = pinned == MESHSYNC_OK || pinned == MESHSYNC_E_CONFLICT;
         /* A first push that failed may have left a record without a version. */
         const bool has_base = state->base.name[0] != '\0';
         memcpy(found->space, has_pin ? copy->pin.space : state->space, sizeof found->space);
+        memcpy(found->collection, has_pin ? copy->pin.collection : state->collection,
+               sizeof found->collection);
+        /* A path that is new here takes the node of its project, as will a first push. */
+        if (state->node[0] == '\0' && !found->is_project &&
+            (has_pin ? found->collection[0] != '\0'
+                     : msy_wc_project_read(copy->place.alloc, found->path, &copy->pin, NULL) ==
+                           MESHSYNC_OK)) {
+            msy_wc_project_node(copy->place.alloc, copy->place.parent, copy->pin.space,
+                                state->node);
+        }
         memcpy(found->path, copy->place.path, sizeof found->path);
         status = msy_wc_choose_node(&copy->place, given, state->node, found->node,
                                     has_pin || has_base ? error : NULL);
@@ -66,7 +81,15 @@ meshsync_status msy_wc_lookup(const char *path, const char *given, struct msy_wc
     if (copy == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    if (msy_wc_place_open(&copy->place, &alloc, path, NULL) == MESHSYNC_OK) {
+    const char *slash = strrchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
+    found->is_project = strcmp(name, MSY_WC_PROJECT_NAME) == 0 ||
+                        strcmp(name, MSY_WC_PROJECT_NAME MSY_WC_PIN_SUFFIX) == 0;
+    if (found->is_project) {
+        (void)snprintf(found->path, sizeof found->path, "%.*s.", (int)(name - path), path);
+        if (msy_wc_place_open_project(&copy->place, &alloc, found->path, NULL) == MESHSYNC_OK) {
+            status = lookup_read(copy, given, found, error);
+        }
+    } else if (msy_wc_place_open(&copy->place, &alloc, path, NULL) == MESHSYNC_OK) {
         msy_wc_follow_move(&copy->place);
         status = lookup_read(copy, given, found, error);
     }

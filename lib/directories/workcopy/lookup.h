@@ -7,14 +7,19 @@
 #include <meshsync/options.h>
 #include <stdbool.h>
 
+#include "workcopy/collection.h"
+
 struct msy_wc_lookup {
     char node[PATH_MAX];
     char path[PATH_MAX]; /* Absolute, and without ".mesh". */
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
+    char collection[MSY_WC_COLLECTION_BYTES];
+    bool is_project; /* `path` is the file of a project, and there is no collection. */
 };
 
 /* Returns E_NOT_FOUND if `path` is NULL or has neither a pin nor a record. found->node is then the
- * node that a first push would use, or "". `given` is the user's choice of a node, or NULL. */
+ * node that a first push would use, or "". `given` is the user's choice of a node, or NULL.
+ * "DIRECTORY/.meshproject" stands for the project of the work tree around that directory. */
 meshsync_status msy_wc_lookup(const char *path, const char *given, struct msy_wc_lookup *found,
                               meshsync_error *error);
 /* Sets found->node to the node of the working copies in the current directory, or else

@@ -62,6 +62,10 @@ bool msy_wc_manifest_parse(meshsync_bytes text, struct msy_wc_manifest *manifest
                          sizeof manifest->collection)) {
         return false;
     }
+    manifest->is_project = strcmp(manifest->format, MSY_WC_PROJECT_FORMAT) == 0;
+    if (manifest->is_project) {
+        memcpy(manifest->format, MSY_WC_FORMAT, sizeof MSY_WC_FORMAT);
+    }
     const bool has_name = manifest_string(text, "\"name\"", name, sizeof name);
     manifest_safe_name(has_name ? name : manifest->collection, false, manifest->name, sizeof name);
     return true;
@@ -88,19 +92,39 @@ meshsync_status msy_wc_manifest_read(struct msy_wc_call *call, struct msy_wc_man
                           "this release cannot read the manifest of %s; update it", call->shown);
     }
     meshsync_snapshot_close(snapshot);
+    if (status == MESHSYNC_OK && call->collection[0] != '\0') {
+        memcpy(manifest->collection, call->collection, sizeof call->collection);
+        if (!manifest->is_project) {
+            return msy_fail(
+                call->error, MESHSYNC_E_INVALID,
+                "the id for %s names no project; restore its pin or " MSY_WC_PROJECT_NAME
+                " from Git",
+                call->shown);
+        }
+    }
     return status == MESHSYNC_E_NOT_FOUND
                ? msy_fail(call->error, status, "no pushed version of %s is here", call->shown)
                : status;
 }
 
-meshsync_status msy_wc_manifest_ensure(struct msy_wc_call *call)
+meshsync_status msy_wc_manifest_need_path(struct msy_wc_call *call,
+                                          const struct msy_wc_manifest *manifest)
 {
-    static const char *const collections[] = {MSY_WC_FILES, MSY_VERSIONS_COLLECTION,
-                                              MSY_SHARE_MANIFEST};
+    return !manifest->is_project || call->collection[0] != '\0'
+               ? MESHSYNC_OK
+               : msy_fail(call->error, MESHSYNC_E_INVALID,
+                          "%s stands for a whole project; name one of its paths", call->shown);
+}
+
+meshsync_status msy_wc_manifest_ensure(struct msy_wc_call *call, const char *project)
+{
+    const char *const collections[] = {msy_wc_files_of(call->collection), MSY_VERSIONS_COLLECTION,
+                                       MSY_SHARE_MANIFEST};
     struct msy_wc_manifest manifest;
     char text[2 * sizeof manifest];
     meshsync_status status = MESHSYNC_OK;
-    for (size_t i = 0; status == MESHSYNC_OK && i < sizeof collections / sizeof *collections; i++) {
+    for (size_t i = project != NULL;
+         status == MESHSYNC_OK && i < sizeof collections / sizeof *collections; i++) {
         status = meshsync_collection_ensure(call->space, collections[i], MESHSYNC_REGISTER,
                                             MESHSYNC_VIEW_LWW, NULL, 0, call->error);
     }
@@ -108,10 +132,12 @@ meshsync_status msy_wc_manifest_ensure(struct msy_wc_call *call)
     if (status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
-    manifest_safe_name(call->place.name, false, manifest.name, sizeof manifest.name);
+    manifest_safe_name(project != NULL ? project : call->place.name, false, manifest.name,
+                       sizeof manifest.name);
     (void)snprintf(text, sizeof text,
                    "{\"name\":\"%s\",\"collection\":\"%s\",\"format\":\"%s\",\"ready\":true}",
-                   manifest.name, MSY_WC_FILES, MSY_WC_FORMAT);
+                   manifest.name, MSY_WC_FILES,
+                   project != NULL ? MSY_WC_PROJECT_FORMAT : MSY_WC_FORMAT);
     const meshsync_value value = meshsync_value_string(text);
     return meshsync_put(call->space, MSY_SHARE_MANIFEST, msy_key_name(MANIFEST_KEY), &value, NULL,
                         call->error);

@@ -131,8 +131,7 @@ meshsync_status msy_wc_conflict_read(struct msy_wc_call *call, struct msy_wc_con
     }
     status = merge_read_stage(call, ":1", &conflict->base);
     if (status == MESHSYNC_E_NOT_FOUND ||
-        (status == MESHSYNC_OK &&
-         memcmp(conflict->base.space, call->pin.space, sizeof call->pin.space) != 0)) {
+        (status == MESHSYNC_OK && !MSY_WC_SAME_DATA(&conflict->base, &call->pin))) {
         memset(&conflict->base, 0, sizeof conflict->base);
         return MESHSYNC_OK;
     }

@@ -14,19 +14,34 @@
 #include "node/git_ignore.h"
 
 #define PIN_MARK "meshsync-pin"
+#define PIN_PROJECT_MARK "meshsync-project"
 #define PIN_RESTORE "; restore it from Git"
 enum { PIN_LINE_BYTES_MAX = MESHSYNC_ADDRESS_BYTES_MAX + MESHSYNC_STORAGE_URL_BYTES_MAX };
 enum { PIN_DEPTH_MAX = 64 }; /* Each level of a search holds a descriptor. */
 
-enum pin_field { PIN_FORMAT, PIN_ID, PIN_VERSION, PIN_HASH, PIN_ADDRESS, PIN_STORAGE, PIN_FIELDS };
-static const char *const pin_fields[PIN_FIELDS] = {PIN_MARK, "id",      "version",
-                                                   "hash",   "address", "storage"};
+/* The required fields come first. */
+enum pin_field {
+    PIN_FORMAT,
+    PIN_ID,
+    PIN_VERSION,
+    PIN_HASH,
+    PIN_COLLECTION,
+    PIN_ADDRESS,
+    PIN_STORAGE,
+    PIN_FIELDS
+};
+static const char *const pin_fields[PIN_FIELDS] = {PIN_MARK,     "id",      "version", "hash",
+                                                   "collection", "address", "storage"};
+static const char *const pin_project_fields[PIN_FIELDS] = {
+    PIN_PROJECT_MARK, "id", [PIN_ADDRESS] = "address", "storage"};
 
 struct pin_parser {
     struct msy_wc_pin *pin;
-    const char *shown;
+    const char *const *fields;
+    char file[MSY_WC_SHOWN_BYTES + sizeof "the pin '.mesh'"]; /* For messages. */
     meshsync_error *error;
     unsigned line;
+    bool needs_collection; /* The format is 2, which keeps release 0.5 from misreading the pin. */
     bool has_conflict, has[PIN_FIELDS];
 };
 
@@ -110,6 +125,10 @@ static bool pin_set(struct pin_parser *parser, enum pin_field field, const char 
                    MESHSYNC_OK &&
                (!repeats || memcmp(id, pin->space, sizeof id) == 0);
     }
+    if (field == PIN_COLLECTION) {
+        return msy_wc_is_collection(value) && (!repeats || strcmp(value, pin->collection) == 0) &&
+               snprintf(pin->collection, sizeof pin->collection, "%s", value) > 0;
+    }
     if (field == PIN_VERSION) {
         memcpy(pin->common, pin->other, sizeof pin->common);
         return msy_wc_pin_can_name(value) &&
@@ -122,8 +141,8 @@ static bool pin_set(struct pin_parser *parser, enum pin_field field, const char 
 
 static meshsync_status pin_damaged(const struct pin_parser *parser)
 {
-    return msy_fail(parser->error, MESHSYNC_E_INVALID, "line %u of the pin '%s.mesh' %s",
-                    parser->line, parser->shown,
+    return msy_fail(parser->error, MESHSYNC_E_INVALID, "line %u of %s %s", parser->line,
+                    parser->file,
                     parser->has_conflict ? "is part of a Git conflict; keep one side of it"
                                          : "is invalid or repeated" PIN_RESTORE);
 }
@@ -154,35 +173,72 @@ static meshsync_status pin_parse_line(struct pin_parser *parser, meshsync_bytes 
     }
     *value++ = '\0';
     value += strspn(value, " \t");
-    if (strcmp(line, PIN_MARK) == 0 && strcmp(value, "1") != 0) {
-        return msy_fail(parser->error, MESHSYNC_E_UNSUPPORTED,
-                        "the pin '%s.mesh' is from a later release; update meshsync",
-                        parser->shown);
+    if (strcmp(line, parser->fields[PIN_FORMAT]) == 0 && strcmp(value, "1") != 0) {
+        parser->needs_collection = true;
+        if (strcmp(value, "2") != 0 || parser->fields[PIN_COLLECTION] == NULL) {
+            return msy_fail(parser->error, MESHSYNC_E_UNSUPPORTED,
+                            "%s is from a later release; update meshsync", parser->file);
+        }
     }
     if (strcmp(line, pin_fields[PIN_STORAGE]) == 0 && value[0] != '/' &&
         strchr(value, '?') != NULL) {
         return msy_fail(parser->error, MESHSYNC_E_INVALID,
-                        "the storage in the pin '%s.mesh' has settings, which could redirect your "
+                        "the storage in %s has settings, which could redirect your "
                         "credentials; remove them from line %u",
-                        parser->shown, parser->line);
+                        parser->file, parser->line);
     }
     for (enum pin_field field = 0; field < PIN_FIELDS; field++) {
-        if (strcmp(line, pin_fields[field]) == 0) {
+        if (parser->fields[field] != NULL && strcmp(line, parser->fields[field]) == 0) {
             return pin_set(parser, field, value) ? MESHSYNC_OK : pin_damaged(parser);
         }
     }
     return !pin_is_plain(line, "-_")
                ? pin_damaged(parser)
                : msy_fail(parser->error, MESHSYNC_E_INVALID,
-                          "the pin '%s.mesh' has the field '%.32s', which a pin may not set; "
+                          "%s has the field '%.32s', which %s may not set; "
                           "remove line %u",
-                          parser->shown, line, parser->line);
+                          parser->file, line, parser->fields == pin_fields ? "a pin" : "it",
+                          parser->line);
+}
+
+static meshsync_status pin_parse_lines(struct pin_parser *parser, meshsync_bytes text)
+{
+    for (size_t at = text.len >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+         at < text.len;) {
+        const uint8_t *end = memchr(text.data + at, '\n', text.len - at);
+        const size_t len = end != NULL ? (size_t)(end - text.data) - at : text.len - at;
+        parser->line++;
+        const meshsync_status status = pin_parse_line(parser, msy_bytes(text.data + at, len));
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        at += len + 1;
+    }
+    for (enum pin_field field = 0; field < PIN_ADDRESS; field++) {
+        if (parser->fields[field] != NULL && !parser->has[field] &&
+            (field != PIN_COLLECTION || parser->needs_collection)) {
+            return msy_fail(parser->error, MESHSYNC_E_INVALID,
+                            "%s lacks the field '%s'" PIN_RESTORE, parser->file,
+                            parser->fields[field]);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+/* A conflict of its addresses or its storage is harmless, and one of its id is invalid. */
+meshsync_status msy_wc_project_parse(meshsync_bytes text, struct msy_wc_pin *project,
+                                     meshsync_error *error)
+{
+    struct pin_parser parser = {
+        .pin = project, .fields = pin_project_fields, .file = MSY_WC_PROJECT_NAME, .error = error};
+    memset(project, 0, sizeof *project);
+    return pin_parse_lines(&parser, text);
 }
 
 meshsync_status msy_wc_pin_parse(meshsync_bytes text, const char *shown, struct msy_wc_pin *pin,
                                  meshsync_error *error)
 {
-    struct pin_parser parser = {.pin = pin, .shown = shown, .error = error};
+    struct pin_parser parser = {.pin = pin, .fields = pin_fields, .error = error};
     memset(pin, 0, sizeof *pin);
     /* Three-dimensional models also end in .mesh, and must not be taken for pins. */
     if (text.len > 0 && memmem(text.data, text.len, "meshsync", strlen("meshsync")) == NULL) {
@@ -190,29 +246,15 @@ meshsync_status msy_wc_pin_parse(meshsync_bytes text, const char *shown, struct 
                         "'%s.mesh' is not a pin; rename that file, or restore the pin from Git",
                         shown);
     }
-    for (size_t at = text.len >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
-         at < text.len;) {
-        const uint8_t *end = memchr(text.data + at, '\n', text.len - at);
-        const size_t len = end != NULL ? (size_t)(end - text.data) - at : text.len - at;
-        parser.line++;
-        const meshsync_status status = pin_parse_line(&parser, msy_bytes(text.data + at, len));
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
-        at += len + 1;
-    }
-    for (enum pin_field field = 0; field < PIN_ADDRESS; field++) {
-        if (!parser.has[field]) {
-            return msy_fail(error, MESHSYNC_E_INVALID,
-                            "the pin '%s.mesh' lacks the field '%s'" PIN_RESTORE, shown,
-                            pin_fields[field]);
-        }
-    }
-    return !parser.has_conflict ? MESHSYNC_OK
-                                : msy_fail(error, MESHSYNC_E_CONFLICT,
-                                           "the pin '%s.mesh' has a Git conflict; keep one side, "
-                                           "or combine both by pulling with `merge`, and then push",
-                                           shown);
+    (void)snprintf(parser.file, sizeof parser.file, "the pin '%.*s.mesh'", MSY_WC_SHOWN_BYTES,
+                   shown);
+    const meshsync_status status = pin_parse_lines(&parser, text);
+    return status != MESHSYNC_OK || !parser.has_conflict
+               ? status
+               : msy_fail(error, MESHSYNC_E_CONFLICT,
+                          "the pin '%s.mesh' has a Git conflict; keep one side, "
+                          "or combine both by pulling with `merge`, and then push",
+                          shown);
 }
 
 static void pin_add_line(struct msy_buf *text, enum pin_field field, const char *value)
@@ -223,6 +265,33 @@ static void pin_add_line(struct msy_buf *text, enum pin_field field, const char 
     (void)msy_buf_append_u8(text, '\n');
 }
 
+static void pin_add_places(struct msy_buf *text, const struct msy_wc_pin *pin)
+{
+    char hex[2 * sizeof pin->space + 1];
+    msy_hex_encode(hex, pin->space, sizeof pin->space);
+    pin_add_line(text, PIN_ID, hex);
+    if (pin->collection[0] != '\0') {
+        pin_add_line(text, PIN_COLLECTION, pin->collection);
+    }
+    if (pin->storage[0] != '\0') {
+        pin_add_line(text, PIN_STORAGE, pin->storage);
+    }
+    for (uint32_t i = 0; i < pin->addresses_count; i++) {
+        pin_add_line(text, PIN_ADDRESS, pin->addresses[i]);
+    }
+}
+
+meshsync_status msy_wc_project_format(const struct msy_wc_pin *project, struct msy_buf *text)
+{
+    static const char head[] =
+        "# meshsync: commit this file. New paths of this repository join the project that it "
+        "names.\n" PIN_PROJECT_MARK ": 1\n";
+    const size_t start = msy_buf_begin(text);
+    (void)msy_buf_append(text, head, strlen(head));
+    pin_add_places(text, project);
+    return msy_buf_end(text, start);
+}
+
 meshsync_status msy_wc_pin_format(const struct msy_wc_pin *pin, struct msy_buf *text)
 {
     static const char comment[] =
@@ -230,19 +299,12 @@ meshsync_status msy_wc_pin_format(const struct msy_wc_pin *pin, struct msy_buf *
     char hex[2 * MESHSYNC_DIGEST_BYTES + 1];
     const size_t start = msy_buf_begin(text);
     (void)msy_buf_append(text, comment, strlen(comment));
-    pin_add_line(text, PIN_FORMAT, "1");
+    pin_add_line(text, PIN_FORMAT, pin->collection[0] != '\0' ? "2" : "1");
     pin_add_line(text, PIN_VERSION, pin->version.name);
     msy_hex_encode(hex, pin->version.hash, sizeof pin->version.hash);
     pin_add_line(text, PIN_HASH, hex);
     /* With a constant line between them, Git merges a new version with new addresses. */
-    msy_hex_encode(hex, pin->space, sizeof pin->space);
-    pin_add_line(text, PIN_ID, hex);
-    if (pin->storage[0] != '\0') {
-        pin_add_line(text, PIN_STORAGE, pin->storage);
-    }
-    for (uint32_t i = 0; i < pin->addresses_count; i++) {
-        pin_add_line(text, PIN_ADDRESS, pin->addresses[i]);
-    }
+    pin_add_places(text, pin);
     return msy_buf_end(text, start);
 }
 

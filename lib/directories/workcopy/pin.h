@@ -12,6 +12,7 @@ enum { MSY_WC_PIN_ADDRESSES_MAX = 8, MSY_WC_PIN_BYTES_MAX = 16384 };
 
 struct msy_wc_pin {
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
+    char collection[MSY_WC_COLLECTION_BYTES];
     struct msy_wc_ref version;
     char other[MESHSYNC_NAME_BYTES_MAX + 1];  /* The second version of a Git conflict. */
     char common[MESHSYNC_NAME_BYTES_MAX + 1]; /* Its base, which the style diff3 shows. */
@@ -20,12 +21,25 @@ struct msy_wc_pin {
     char addresses[MSY_WC_PIN_ADDRESSES_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
 };
 
+/* True if two pins, or a pin and a record's state, belong to the same path of the same space. */
+#define MSY_WC_SAME_DATA(a, b)                                                                     \
+    (memcmp((a)->space, (b)->space, MESHSYNC_SPACE_ID_BYTES) == 0 &&                               \
+     strcmp((a)->collection, (b)->collection) == 0)
+/* Makes that so. */
+#define MSY_WC_COPY_DATA(to, from)                                                                 \
+    (memcpy((to)->space, (from)->space, MESHSYNC_SPACE_ID_BYTES),                                  \
+     (void)memcpy((to)->collection, (from)->collection, MSY_WC_COLLECTION_BYTES))
+
 /* Returns E_TYPE for a file of another kind, which must not be overwritten. After E_CONFLICT
  * (Git's markers), the space and addresses are valid, so a command that replaces the version may
  * continue. `shown` names the path. */
 meshsync_status msy_wc_pin_parse(meshsync_bytes text, const char *shown, struct msy_wc_pin *pin,
                                  meshsync_error *error);
 meshsync_status msy_wc_pin_format(const struct msy_wc_pin *pin, struct msy_buf *text);
+/* The same for MSY_WC_PROJECT_NAME, which has only a space, a storage and addresses. */
+meshsync_status msy_wc_project_parse(meshsync_bytes text, struct msy_wc_pin *project,
+                                     meshsync_error *error);
+meshsync_status msy_wc_project_format(const struct msy_wc_pin *project, struct msy_buf *text);
 /* Also returns E_NOT_FOUND, with a zeroed pin. */
 meshsync_status msy_wc_pin_read(const struct msy_wc_place *place, struct msy_wc_pin *pin,
                                 meshsync_error *error);

@@ -40,14 +40,14 @@ static meshsync_status joining_parse(struct joining *joining,
         if (status != MESHSYNC_OK && (status != MESHSYNC_E_CONFLICT || i != JOINING_BASE)) {
             return status;
         }
-        if (i > (texts[JOINING_BASE].len == 0) &&
-            memcmp(pins[i].space, pins[i - 1].space, sizeof pins->space) != 0) {
+        if (i > (texts[JOINING_BASE].len == 0) && !MSY_WC_SAME_DATA(&pins[i], &pins[i - 1])) {
             return msy_fail(call->error, MESHSYNC_E_INVALID,
                             "the sides of '%s.mesh' pin different data sets; keep one of them",
                             call->shown);
         }
     }
     call->pin = pins[JOINING_OURS];
+    memcpy(call->collection, call->pin.collection, sizeof call->collection);
     msy_error_clear(&call->pin_error);
     if (strcmp(call->pin.storage, pins[JOINING_BASE].storage) == 0) {
         memcpy(call->pin.storage, theirs->storage, sizeof theirs->storage);

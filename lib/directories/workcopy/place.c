@@ -96,8 +96,14 @@ static int place_split(struct msy_wc_place *place, const char *given)
 meshsync_status msy_wc_place_open(struct msy_wc_place *place, struct msy_alloc *alloc,
                                   const char *given, meshsync_error *error)
 {
-    static const char *const reserved[] = {
-        "", ".", "..", ".git", ".gitignore", MSY_WC_WORK_NAME, MSY_WC_NODE_NAME};
+    static const char *const reserved[] = {"",
+                                           ".",
+                                           "..",
+                                           ".git",
+                                           ".gitignore",
+                                           MSY_WC_PROJECT_NAME,
+                                           MSY_WC_WORK_NAME,
+                                           MSY_WC_NODE_NAME};
     memset(place, 0, sizeof *place);
     place->alloc = alloc;
     place->parent_fd = -1;
@@ -123,6 +129,39 @@ meshsync_status msy_wc_place_open(struct msy_wc_place *place, struct msy_alloc *
                         is_reserved ? "its name is reserved" : "it holds a node's secret key");
     }
     place->is_in_git = msy_git_is_around(place->parent);
+    return MESHSYNC_OK;
+}
+
+bool msy_wc_project_top(char directory[PATH_MAX])
+{
+    char *below = NULL;
+    const int git_fd = msy_git_find(directory, &below);
+    msy_fs_close(git_fd);
+    if (git_fd >= 0) {
+        below[below == directory] = '\0';
+    }
+    return git_fd >= 0;
+}
+
+meshsync_status msy_wc_place_open_project(struct msy_wc_place *place, struct msy_alloc *alloc,
+                                          const char *directory, meshsync_error *error)
+{
+    memset(place, 0, sizeof *place);
+    place->alloc = alloc;
+    place->parent_fd = -1;
+    memcpy(place->name, MSY_WC_PROJECT_NAME, sizeof MSY_WC_PROJECT_NAME);
+    memcpy(place->pin_name, MSY_WC_PROJECT_NAME, sizeof MSY_WC_PROJECT_NAME);
+    (void)msy_wc_show(directory, place->shown);
+    if (msy_fs_realpath(directory, place->parent) == NULL) {
+        return msy_fs_fail(place->shown, errno, "resolving the directory", error);
+    }
+    place->is_in_git = msy_wc_project_top(place->parent);
+    place->parent_fd = open(place->parent, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (place->parent_fd < 0 || !place_join(place->parent, place->name, place->path)) {
+        return msy_fs_fail(place->shown, place->parent_fd < 0 ? errno : ENAMETOOLONG,
+                           "opening the directory", error);
+    }
+    (void)msy_wc_show("the project", place->shown);
     return MESHSYNC_OK;
 }
 

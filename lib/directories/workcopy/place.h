@@ -9,6 +9,7 @@
 #include "base/error.h"
 
 #define MSY_WC_PIN_SUFFIX ".mesh"
+#define MSY_WC_PROJECT_NAME ".meshproject"
 #define MSY_WC_WORK_NAME ".meshwork"
 #define MSY_WC_NODE_NAME "meshnode-data"
 enum { MSY_WC_SHOWN_BYTES = 64 }; /* A message must also hold its remedy. */
@@ -26,6 +27,11 @@ struct msy_wc_place {
 /* Accepts "X", "X/", "X.mesh" and ".". Call msy_wc_place_close() after a failure too. */
 meshsync_status msy_wc_place_open(struct msy_wc_place *place, struct msy_alloc *alloc,
                                   const char *given, meshsync_error *error);
+/* Opens the place of MSY_WC_PROJECT_NAME at the top of the Git work tree around a directory. */
+meshsync_status msy_wc_place_open_project(struct msy_wc_place *place, struct msy_alloc *alloc,
+                                          const char *directory, meshsync_error *error);
+/* Replaces an absolute directory without links by the top of its Git work tree, if it has one. */
+bool msy_wc_project_top(char directory[PATH_MAX]);
 void msy_wc_place_close(struct msy_wc_place *place);
 /* Escapes a path for a message, and keeps the end of a long one. Returns `out`. */
 const char *msy_wc_show(const char *path, char out[MSY_WC_SHOWN_BYTES]);

@@ -29,6 +29,7 @@ struct project_walk {
 struct project_search {
     const struct msy_wc_place *own;
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
+    char collection[MSY_WC_COLLECTION_BYTES];
     uint64_t inode;       /* Of the moved path. */
     uint32_t rank, count; /* Of its likeliest records. */
     uint32_t state_crc;
@@ -138,7 +139,7 @@ static bool project_open_orphan(struct project_search *search, const char *pin)
            project_type(place->parent_fd, "", place->pin_name, "") == 0 &&
            msy_wc_record_open(&search->record, place, false, NULL) == MESHSYNC_OK &&
            search->record.exists && search->record.lock_fd >= 0 &&
-           memcmp(search->record.state.space, search->space, sizeof search->space) == 0;
+           MSY_WC_SAME_DATA(&search->record.state, search);
 }
 
 static void project_close(struct project_search *search)
@@ -195,7 +196,7 @@ void msy_wc_follow_move(const struct msy_wc_place *place)
     if (search != NULL && project_read_pin(place, &search->pin)) {
         search->own = place;
         search->inode = path.st_ino;
-        memcpy(search->space, search->pin.space, sizeof search->space);
+        MSY_WC_COPY_DATA(search, &search->pin);
         project_walk(place->alloc, place->parent, true, project_count_orphan, search);
         if (search->count > 0) {
             msy_git_hide_path(place->parent, place->name, false);
@@ -211,14 +212,13 @@ static void project_match_pin(void *user, const char *pin)
 {
     struct project_search *search = user;
     if (msy_wc_place_open(&search->place, search->own->alloc, pin, NULL) == MESHSYNC_OK &&
-        project_read_pin(&search->place, &search->pin) &&
-        memcmp(search->pin.space, search->space, sizeof search->space) == 0) {
+        project_read_pin(&search->place, &search->pin) && MSY_WC_SAME_DATA(&search->pin, search)) {
         (void)msy_wc_show(pin, search->found);
     }
     project_close(search);
 }
 
-meshsync_status msy_wc_refuse_moved(const struct msy_wc_place *place, const uint8_t *space,
+meshsync_status msy_wc_refuse_moved(const struct msy_wc_place *place, const struct msy_wc_pin *data,
                                     meshsync_error *error)
 {
     struct project_search *search = msy_new(place->alloc, sizeof *search);
@@ -226,7 +226,7 @@ meshsync_status msy_wc_refuse_moved(const struct msy_wc_place *place, const uint
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     search->own = place;
-    memcpy(search->space, space, sizeof search->space);
+    MSY_WC_COPY_DATA(search, data);
     project_walk(place->alloc, place->parent, false, project_match_pin, search);
     const meshsync_status status =
         search->found[0] == '\0'

@@ -251,7 +251,8 @@ static meshsync_status pull_run(struct msy_wc_call *call, const struct msy_wc_ma
     }
     pull->goal = (struct msy_wc_goal){
         .manifest = manifest, .heads = &pull->heads, .summarized = summarized, .only = pull->only};
-    meshsync_status status = msy_wc_refuse_synced(call);
+    meshsync_status status = msy_wc_manifest_need_path(call, manifest);
+    status = status == MESHSYNC_OK ? msy_wc_refuse_synced(call) : status;
     if (status == MESHSYNC_OK && call->options.only_count > 0) {
         status = msy_wc_only_format(call, pull->only);
     } else if (msy_wc_has_flag(call, MESHSYNC_WORKCOPY_NO_FILES)) {
@@ -290,8 +291,7 @@ static bool pull_is_plain(const struct msy_wc_call *call, const char *at)
                        : call->pin_error.status == MESHSYNC_OK &&
                              msy_wc_is_id(msy_key_name(call->pin.version.name))) &&
            !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE) && state->pushing.name[0] == '\0' &&
-           (state->base.name[0] == '\0' ||
-            memcmp(state->space, call->pin.space, sizeof state->space) == 0) &&
+           (state->base.name[0] == '\0' || MSY_WC_SAME_DATA(state, &call->pin)) &&
            (call->options.at == NULL || !msy_wc_name_is_git(call, at));
 }
 
@@ -383,7 +383,6 @@ static meshsync_status pull_path(struct msy_wc_call *call, const void *path)
             *call->error = call->pin_error;
             return MESHSYNC_E_NOT_FOUND;
         }
-        memcpy(call->pin.space, state->space, sizeof state->space);
         call->pin.version = state->pulling; /* An interrupted clone has written no pin yet. */
     }
     call->shortcut = pull_shortcut;
@@ -396,10 +395,11 @@ static meshsync_status pull_path(struct msy_wc_call *call, const void *path)
     return status == MESHSYNC_OK ? msy_wc_pull_to(call, &manifest, at) : status;
 }
 
+const struct msy_wc_command msy_wc_pull_command = {"pull", MSY_WC_PULL_TAKES, pull_path};
+
 meshsync_status meshsync_workcopy_pull(const char *path, const meshsync_workcopy_options *options,
                                        meshsync_workcopy_report **report, meshsync_error *error)
 {
-    static const struct msy_wc_command command = {"pull", MSY_WC_PULL_TAKES, pull_path};
-    return path != NULL ? msy_wc_run(&command, path, options, report, error)
-                        : msy_wc_run_all(&command, false, options, report, error);
+    return path != NULL ? msy_wc_run(&msy_wc_pull_command, path, options, report, error)
+                        : msy_wc_run_all(&msy_wc_pull_command, false, options, report, error);
 }

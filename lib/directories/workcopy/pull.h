@@ -13,6 +13,8 @@ enum {
                         MESHSYNC_WORKCOPY_FETCH
 };
 
+extern const struct msy_wc_command msy_wc_pull_command;
+
 /* Syncs the open space, and reads its manifest. */
 meshsync_status msy_wc_pull_begin(struct msy_wc_call *call, struct msy_wc_manifest *manifest);
 /* Updates the open path to `at`, or with NULL to its pin. call->pin.space must be set. */

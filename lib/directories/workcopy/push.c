@@ -23,6 +23,7 @@
 #include "workcopy/merge.h"
 #include "workcopy/new_space.h"
 #include "workcopy/project.h"
+#include "workcopy/project_file.h"
 #include "workcopy/recovery_file.h"
 #include "workcopy/remote.h"
 #include "workcopy/report.h"
@@ -98,9 +99,11 @@ static meshsync_status push_check_space(struct msy_wc_call *call)
                         "another name",
                         call->shown);
     }
-    /* A pin must not turn another space of the node into a pushed path. */
+    status = status == MESHSYNC_OK ? msy_wc_manifest_need_path(call, &manifest) : status;
+    /* A pin or a project's file must not turn another space of the node into a pushed path. */
     if (status == MESHSYNC_OK ||
-        (status == MESHSYNC_E_NOT_FOUND && call->pin_error.status == MESHSYNC_E_NOT_FOUND)) {
+        (status == MESHSYNC_E_NOT_FOUND && call->pin_error.status == MESHSYNC_E_NOT_FOUND &&
+         call->collection[0] == '\0')) {
         status = meshsync_space_get_info(call->space, &info, call->error);
     }
     if (status == MESHSYNC_OK && (info.rights & PUSH_RIGHTS) != PUSH_RIGHTS) {
@@ -143,9 +146,34 @@ static meshsync_status push_check_tier(struct msy_wc_call *call)
                           call->shown);
 }
 
-/* Leaves call->space NULL for a first push. */
-static meshsync_status push_open(struct msy_wc_call *call)
+/* Sets *is_new for a new path of a project. Leaves call->space NULL for a new data set. */
+static meshsync_status push_open_space(struct msy_wc_call *call, bool *is_new)
 {
+    const uint32_t access = MSY_WC_WRITES;
+    const struct msy_wc_state *state = &call->record.state;
+    const bool has_pin = call->pin_error.status != MESHSYNC_E_NOT_FOUND;
+    const bool is_partial = state->only[0] != '\0';
+    /* A separate data set stays one on a branch that lacks its pin. */
+    meshsync_status status = has_pin || is_partial || call->collection[0] == '\0'
+                                 ? msy_wc_open_space(call, access)
+                                 : MESHSYNC_E_NOT_FOUND;
+    if (status == MESHSYNC_E_NOT_FOUND && (has_pin || is_partial)) {
+        msy_wc_note(call, "to start a new history of %s instead, delete its pin and push again",
+                    call->shown);
+        return status;
+    }
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    status = msy_wc_push_find_project(call, is_new);
+    return status == MESHSYNC_OK && call->collection[0] != '\0'
+               ? msy_wc_project_open_space(call, access)
+               : status;
+}
+
+static meshsync_status push_open(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
     const struct msy_wc_state *state = &call->record.state;
     const bool has_pin = call->pin_error.status != MESHSYNC_E_NOT_FOUND;
     if (state->pulling.name[0] != '\0') {
@@ -155,30 +183,27 @@ static meshsync_status push_open(struct msy_wc_call *call)
     }
     /* Other data under a former name must not reach the readers of the renamed path. */
     if (!has_pin && state->base.name[0] != '\0' &&
-        msy_wc_refuse_moved(&call->place, state->space, call->error) != MESHSYNC_OK) {
+        msy_wc_refuse_moved(&call->place, &call->pin, call->error) != MESHSYNC_OK) {
         return call->error->status;
     }
-    if (has_pin && call->record.exists &&
-        memcmp(call->pin.space, state->space, sizeof state->space) != 0) {
+    if (has_pin && call->record.exists && !MSY_WC_SAME_DATA(&call->pin, state)) {
         return msy_fail(call->error, MESHSYNC_E_STATE,
                         "the pin of %s names another data set than the one that its files came "
                         "from; pull it, or restore the earlier pin",
                         call->shown);
     }
-    meshsync_status status = msy_wc_open_space(call, MSY_WC_WRITES);
-    if (status == MESHSYNC_E_NOT_FOUND && !has_pin && state->only[0] == '\0') {
-        memset(&call->record.state, 0, sizeof call->record.state);
+    meshsync_status status = push_open_space(call, &push->adds_path);
+    if (status == MESHSYNC_OK && call->space == NULL) {
         return call->options.storage == NULL
                    ? MESHSYNC_OK
                    : msy_fail(call->error, MESHSYNC_E_INVALID,
                               "%s has no storage yet; give it one with `to`", call->shown);
     }
-    if (status == MESHSYNC_E_NOT_FOUND) {
-        msy_wc_note(call, "to start a new history of %s instead, delete its pin and push again",
-                    call->shown);
-    }
     status = status == MESHSYNC_OK ? msy_wc_sync(call) : status;
     status = status == MESHSYNC_OK ? push_check_space(call) : status;
+    status =
+        status == MESHSYNC_OK && push->adds_path ? msy_wc_push_choose_collection(call) : status;
+    status = status == MESHSYNC_OK ? msy_wc_push_check_to(call) : status;
     status = status == MESHSYNC_OK ? push_check_tier(call) : status;
     status = status == MESHSYNC_OK ? msy_wc_storage_attach(call) : status;
     if (status == MESHSYNC_OK && (status = msy_wc_storage_check_latest(call)) != MESHSYNC_OK) {
@@ -195,6 +220,7 @@ static meshsync_status push_save_record(struct msy_wc_call *call)
         return MESHSYNC_E_CANCELLED;
     }
     memcpy(state->space, id, sizeof state->space);
+    memcpy(state->collection, call->collection, sizeof state->collection);
     if (call->directory[0] != '\0') {
         memcpy(state->node, call->directory, sizeof state->node);
     }
@@ -288,7 +314,7 @@ static meshsync_status push_finish(struct msy_wc_push *push)
     if (call->options.to != NULL || strcmp(pinned.name, state->base.name) != 0) {
         msy_wc_storage_pin(call);
     }
-    memcpy(call->pin.space, state->space, sizeof state->space);
+    MSY_WC_COPY_DATA(&call->pin, state);
     call->pin.version = state->base;
     status = msy_wc_pin_write(&call->record, &call->pin, call->error);
     if (status != MESHSYNC_OK) {
@@ -475,7 +501,7 @@ static meshsync_status push_scan(struct msy_wc_push *push)
     meshsync_status status = msy_wc_listing_load(call, &call->record.state.base, &edits->base);
     if (edits->only[0] == '\0' && call->record.state.only[0] == '\0') {
         status = msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
-    } else if (edits->base.count == 0 && push->heads.count > 0) {
+    } else if (edits->base.count == 0 && push->heads.count > 0 && !push->adds_path) {
         return msy_fail(call->error, MESHSYNC_E_STATE,
                         "%s has no base for the files outside `only`; pull with `merge` first",
                         call->shown);
@@ -524,6 +550,10 @@ static meshsync_status push_check_tag(struct msy_wc_push *push, bool is_new, boo
     struct msy_wc_call *call = push->call;
     struct msy_wc_tag tag;
     const char *name = call->options.tag;
+    if (name != NULL && !msy_wc_qualify(call->collection, name, tag.name)) {
+        return msy_fail(call->error, MESHSYNC_E_INVALID, "a tag of %s can have at most %zu bytes",
+                        call->shown, MESHSYNC_NAME_BYTES_MAX - 1 - strlen(call->collection));
+    }
     const meshsync_status status =
         name != NULL ? msy_wc_tag_get(call, name, MSY_WC_EXACT, &tag) : MESHSYNC_OK;
     *is_free = status == MESHSYNC_E_NOT_FOUND;
@@ -591,6 +621,7 @@ static meshsync_status push_record(struct msy_wc_push *push)
     msy_wc_edits_fini(&push->edits);
     status = status == MESHSYNC_OK ? push_describe(push) : status;
     status = status == MESHSYNC_OK ? msy_wc_listing_save(call, &push->files, ref->hash) : status;
+    status = status == MESHSYNC_OK ? msy_wc_push_record_path(call) : status;
     status = status == MESHSYNC_OK ? msy_wc_push_commit(push) : status;
     if (status == MESHSYNC_OK) {
         const int mark = openat(call->record.dir_fd, MSY_WC_UNDELIVERED_NAME,
@@ -649,8 +680,10 @@ static meshsync_status push_record_if_changed(struct msy_wc_push *push)
         msy_wc_note(call, "%s is a partial copy; to delete a file, first pull it with `only`",
                     call->shown);
     }
+    char name[MSY_WC_NAME_BYTES];
+    (void)msy_wc_qualify(call->collection, version->tag, name);
     const struct msy_tag_publication tag = {
-        .name = version->tag, .version = base->ref.name, .note = version->message};
+        .name = name, .version = base->ref.name, .note = version->message};
     return adds_tag ? msy_tag_publish(call->space, &tag, NULL, call->error) : MESHSYNC_OK;
 }
 
@@ -685,7 +718,7 @@ static meshsync_status push_steps(struct msy_wc_push *push, const char *path)
     meshsync_status status = push_check_options(push);
     status = status == MESHSYNC_OK && path != NULL ? push_check_place(call, path) : status;
     status = status == MESHSYNC_OK ? msy_wc_open_path(call, path, true) : status;
-    status = status == MESHSYNC_OK ? push_open(call) : status;
+    status = status == MESHSYNC_OK ? push_open(push) : status;
     status = status == MESHSYNC_OK && call->space != NULL ? push_find_base(push) : status;
     status = status == MESHSYNC_OK ? msy_wc_push_ask_git(push) : status;
     if (status == MESHSYNC_OK && call->space != NULL) {
@@ -696,7 +729,8 @@ static meshsync_status push_steps(struct msy_wc_push *push, const char *path)
         status = push_check_tag(push, false, &is_free);
     }
     status = status == MESHSYNC_OK ? push_scan(push) : status;
-    if (status == MESHSYNC_OK && call->space == NULL) { /* A refusal then leaves no space behind. */
+    /* A refusal then leaves no space or collection behind. */
+    if (status == MESHSYNC_OK && (call->space == NULL || push->adds_path)) {
         status = msy_wc_scan_search(call, &push->edits.scan, &push->edits.files);
     }
     if (status != MESHSYNC_OK) {
@@ -704,8 +738,9 @@ static meshsync_status push_steps(struct msy_wc_push *push, const char *path)
     }
     msy_wc_record_trust_link(&call->record);
     status = call->space == NULL ? push_create(call) : status;
-    push->is_first = status == MESHSYNC_OK && call->pin_error.status == MESHSYNC_E_NOT_FOUND;
-    status = status == MESHSYNC_OK ? msy_wc_manifest_ensure(call) : status;
+    push->is_first = status == MESHSYNC_OK && call->pin_error.status == MESHSYNC_E_NOT_FOUND &&
+                     call->collection[0] == '\0';
+    status = status == MESHSYNC_OK ? msy_wc_manifest_ensure(call, NULL) : status;
     status = status == MESHSYNC_OK ? msy_wc_push_store(push) : status;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < push->edits.scan.withheld.count; i++) {
         msy_wc_listing_at(&push->edits.scan.withheld, i, &entry);

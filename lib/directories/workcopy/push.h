@@ -31,7 +31,8 @@ struct msy_wc_push {
     struct msy_wc_branches branches;
     bool follows_git;  /* Concurrent changes meet in Git, and not among the heads. */
     bool lacks_pinned; /* The files did not come from the pinned version. */
-    bool is_first;     /* The path has a space, but had no pin. */
+    bool is_first;     /* The path has a space of its own, but had no pin. */
+    bool adds_path;    /* It is new to a project, as far as this working copy knows. */
     bool resumes;      /* An earlier push has not finished. */
     bool has_backlog;  /* Some earlier version may be undelivered. */
     bool trusts_base;  /* Another machine keeps the bytes of the base. */
@@ -44,10 +45,27 @@ meshsync_status msy_wc_push_commit(struct msy_wc_push *push);
 /* Writes the tags, the record and the head of `version` in one change. */
 meshsync_status msy_wc_push_publish(struct msy_wc_push *push);
 
+/* ---- push_project.c ---- */
+
+/* For a path without a pin. If it belongs in the work tree's project, sets call->pin and
+ * call->collection to that project, and *is_new unless an earlier push has recorded the path there.
+ * Otherwise it forgets what the record says about any project. */
+meshsync_status msy_wc_push_find_project(struct msy_wc_call *call, bool *is_new);
+/* Replaces call->collection by one that no other path has. Needs the synced space. */
+meshsync_status msy_wc_push_choose_collection(struct msy_wc_call *call);
+/* Refuses a `to` that would change the storage of a whole project. */
+meshsync_status msy_wc_push_check_to(struct msy_wc_call *call);
+/* Records where a project's path is in its work tree, if it is new or has moved. */
+meshsync_status msy_wc_push_record_path(struct msy_wc_call *call);
+
 /* ---- push_git.c ---- */
 
 /* Sets `branches` and `follows_git`, and detaches the version unless it should become "main". */
 meshsync_status msy_wc_push_ask_git(struct msy_wc_push *push);
+/* Writes a key that msy_wc_setting_get() reads. `condition` may be NULL. */
+meshsync_status msy_wc_push_setting(struct msy_wc_call *call, const char *collection,
+                                    const char *name, meshsync_value value,
+                                    const meshsync_condition *condition);
 /* Records the default branch in the space, for clones that have no origin/HEAD. */
 meshsync_status msy_wc_push_record_branch(struct msy_wc_push *push);
 /* Makes the base "main" and the only head, unless the push is detached. */

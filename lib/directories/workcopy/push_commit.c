@@ -41,6 +41,7 @@ static meshsync_status commit_write(struct commit_pass *pass, meshsync_bytes key
 {
     meshsync_error *error = pass->call->error;
     const meshsync_path path = {&key, 1};
+    const char *collection = msy_wc_files_of(pass->call->collection);
     struct msy_reference reference;
     meshsync_status status = MESHSYNC_OK;
     pass->differs = true;
@@ -58,9 +59,8 @@ static meshsync_status commit_write(struct commit_pass *pass, meshsync_bytes key
     }
     const meshsync_value value = {msy_buf_bytes(&pass->value), .type = MESHSYNC_VALUE_CONTENT};
     if (status == MESHSYNC_OK) {
-        status = entry != NULL
-                     ? meshsync_txn_put(pass->txn, MSY_WC_FILES, &path, &value, NULL, error)
-                     : meshsync_txn_delete(pass->txn, MSY_WC_FILES, &path, NULL, error);
+        status = entry != NULL ? meshsync_txn_put(pass->txn, collection, &path, &value, NULL, error)
+                               : meshsync_txn_delete(pass->txn, collection, &path, NULL, error);
     }
     pass->batch_bytes += key.len + value.bytes.len + COMMIT_OP_BYTES;
     return status == MESHSYNC_OK && pass->batch_bytes >= COMMIT_BATCH_BYTES_MAX ? commit_flush(pass)
@@ -87,7 +87,8 @@ static meshsync_status commit_compare(struct commit_pass *pass, const char *at)
     struct msy_file_key key;
     pass->writes = at == NULL;
     pass->differs = false;
-    meshsync_status status = msy_wc_each_value(call, MSY_WC_FILES, at, commit_read, pass);
+    meshsync_status status =
+        msy_wc_each_value(call, msy_wc_files_of(call->collection), at, commit_read, pass);
     status = status == MESHSYNC_OK ? msy_wc_listing_finish(call, &pass->current) : status;
     while (status == MESHSYNC_OK && msy_wc_join_next(&join)) {
         /* Here `stamp` is the number of siblings. A key with several is written again, because a
@@ -158,13 +159,18 @@ meshsync_status msy_wc_push_commit(struct msy_wc_push *push)
 meshsync_status msy_wc_push_publish(struct msy_wc_push *push)
 {
     struct msy_wc_call *call = push->call;
-    const struct msy_wc_version *version = &push->version;
+    struct msy_wc_version *version = &push->version;
     const char *id = version->ref.name;
+    char head[MSY_WC_NAME_BYTES], alias[MSY_WC_NAME_BYTES], tag[MSY_WC_NAME_BYTES];
     MSY_ASSERT(version->token[0] != '\0');
     meshsync_status status = msy_wc_check_assertions(call);
     if (status != MESHSYNC_OK) {
         return status;
     }
+    memcpy(version->collection, call->collection, sizeof version->collection);
+    (void)msy_wc_qualify(call->collection, MSY_WC_HEAD_KEY, head);
+    (void)msy_wc_qualify(call->collection, MSY_WC_MAIN, alias);
+    (void)msy_wc_qualify(call->collection, version->tag, tag); /* The push has checked it. */
     struct msy_buf record;
     msy_buf_init(&record, call->alloc, sizeof *version);
     status = msy_wc_version_encode(version, &record);
@@ -174,14 +180,14 @@ meshsync_status msy_wc_push_publish(struct msy_wc_push *push)
     const struct msy_tag_annotation records[] = {
         {MSY_VERSIONS_COLLECTION, msy_key_name(id), meshsync_value_bytes(record.data, record.len),
          NULL},
-        {MSY_VERSIONS_COLLECTION, msy_key_name(MSY_WC_HEAD_KEY), meshsync_value_string(id),
+        {MSY_VERSIONS_COLLECTION, msy_key_name(head), meshsync_value_string(id),
          seen.context.len > 0 ? &seen : NULL}};
     const struct msy_tag_publication publication = {.name = id,
                                                     .version = version->token,
                                                     .note = version->message,
-                                                    .second_name = call->options.tag,
-                                                    .alias =
-                                                        version->is_detached ? NULL : MSY_WC_MAIN,
+                                                    .second_name =
+                                                        version->tag[0] != '\0' ? tag : NULL,
+                                                    .alias = version->is_detached ? NULL : alias,
                                                     .records = records,
                                                     .records_count = version->is_detached ? 1 : 2};
     if (status == MESHSYNC_OK) {

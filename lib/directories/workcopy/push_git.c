@@ -9,7 +9,7 @@
 #include "workcopy/push.h"
 #include "workcopy/report.h"
 
-#define BRANCH_KEY "branch"
+#define BRANCH_KEY "branch" /* One for all paths of a project. */
 #define BRANCH_LOCAL "refs/heads/"
 #define BRANCH_ORIGIN "refs/remotes/origin/"
 enum { BRANCH_ANSWER_BYTES_MAX = 65536 };
@@ -26,24 +26,6 @@ static meshsync_status branch_follow(struct msy_wc_call *call, const char *refer
     const size_t skip = strlen(prefix);
     (void)snprintf(name, MSY_WC_BRANCH_BYTES, "%s",
                    strncmp(target, prefix, skip) == 0 ? target + skip : "");
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
-static meshsync_status branch_read_recorded(struct msy_wc_call *call, char *name)
-{
-    const meshsync_bytes key = msy_key_name(BRANCH_KEY);
-    meshsync_snapshot *snapshot = NULL;
-    meshsync_entry entry;
-    meshsync_status status = meshsync_snapshot_open(call->space, &snapshot, call->error);
-    if (status == MESHSYNC_OK) {
-        status = meshsync_get(snapshot, MSY_VERSIONS_COLLECTION, &(meshsync_path){&key, 1}, &entry,
-                              call->error);
-    }
-    if (status == MESHSYNC_OK && entry.value.bytes.len > 0 &&
-        entry.value.bytes.len < MSY_WC_BRANCH_BYTES) {
-        memcpy(name, entry.value.bytes.data, entry.value.bytes.len);
-    }
-    meshsync_snapshot_close(snapshot);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
@@ -82,7 +64,7 @@ static meshsync_status branch_find(struct msy_wc_push *push, struct msy_buf *ans
         status = branch_follow(call, BRANCH_ORIGIN "HEAD", BRANCH_ORIGIN, answer, is->main);
     }
     if (status == MESHSYNC_OK && call->space != NULL) {
-        status = branch_read_recorded(call, is->recorded);
+        status = msy_wc_setting_get(call, "", BRANCH_KEY, is->recorded, sizeof is->recorded);
     }
     if (status != MESHSYNC_OK || is->main[0] != '\0') {
         return status;
@@ -102,18 +84,22 @@ meshsync_status msy_wc_push_ask_git(struct msy_wc_push *push)
     const struct msy_wc_place *place = &call->place;
     const struct msy_wc_branches *is = &push->branches;
     const bool has_pin = call->pin_error.status != MESHSYNC_E_NOT_FOUND;
+    /* Another branch may have pushed the same path of a project, which is no reason to refuse. */
+    const bool is_in_project = call->collection[0] != '\0';
     struct msy_buf answer;
+    push->follows_git = place->is_in_git && is_in_project;
     if (!place->is_in_git || push->version.is_detached) {
-        push->follows_git = place->is_in_git && has_pin;
+        push->follows_git |= place->is_in_git && has_pin;
         return MESHSYNC_OK;
     }
     msy_buf_init(&answer, call->alloc, BRANCH_ANSWER_BYTES_MAX);
     meshsync_status status =
-        has_pin ? msy_git_tracks(place->parent, place->pin_name, &push->follows_git, call->error)
-                : MESHSYNC_OK;
+        has_pin && !is_in_project
+            ? msy_git_tracks(place->parent, place->pin_name, &push->follows_git, call->error)
+            : MESHSYNC_OK;
     status = status == MESHSYNC_OK ? branch_find(push, &answer) : status;
     msy_buf_fini(&answer);
-    if (status != MESHSYNC_OK && has_pin) {
+    if (status != MESHSYNC_OK && (has_pin || is_in_project)) {
         msy_wc_note(call, "only Git knows whether this push should move main; with `detach`, it "
                           "leaves main alone and does not ask");
         return status;
@@ -124,10 +110,13 @@ meshsync_status msy_wc_push_ask_git(struct msy_wc_push *push)
     return status == MESHSYNC_E_CANCELLED || status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK;
 }
 
-static meshsync_status branch_put(struct msy_wc_call *call, const char *name, meshsync_value value,
-                                  const meshsync_condition *condition)
+meshsync_status msy_wc_push_setting(struct msy_wc_call *call, const char *collection,
+                                    const char *name, meshsync_value value,
+                                    const meshsync_condition *condition)
 {
-    const meshsync_bytes key = msy_key_name(name);
+    char stored[MSY_WC_NAME_BYTES];
+    (void)msy_wc_qualify(collection, name, stored);
+    const meshsync_bytes key = msy_key_name(stored);
     meshsync_txn *txn = NULL;
     meshsync_status status = meshsync_txn_begin(call->space, &txn, call->error);
     status =
@@ -148,8 +137,8 @@ meshsync_status msy_wc_push_record_branch(struct msy_wc_push *push)
     const struct msy_wc_branches *is = &push->branches;
     return push->version.is_detached || is->main[0] == '\0' || strcmp(is->main, is->recorded) == 0
                ? MESHSYNC_OK
-               : branch_put(push->call, BRANCH_KEY,
-                            meshsync_value_bytes(is->main, strlen(is->main)), NULL);
+               : msy_wc_push_setting(push->call, "", BRANCH_KEY,
+                                     meshsync_value_bytes(is->main, strlen(is->main)), NULL);
 }
 
 /* The alias comes first, because it overrides a single head. */
@@ -163,11 +152,14 @@ meshsync_status msy_wc_push_move_main(struct msy_wc_push *push)
     if (push->version.is_detached || (strcmp(heads->main, id) == 0 && msy_wc_is_head(heads, id))) {
         return MESHSYNC_OK;
     }
+    char alias[MSY_WC_NAME_BYTES];
+    (void)msy_wc_qualify(call->collection, MSY_WC_MAIN, alias);
     const meshsync_status status =
-        meshsync_tag_alias_anyway(call->space, MSY_WC_MAIN, id, NULL, call->error);
-    return status == MESHSYNC_OK ? branch_put(call, MSY_WC_HEAD_KEY, meshsync_value_string(id),
-                                              seen.context.len > 0 ? &seen : NULL)
-                                 : status;
+        meshsync_tag_alias_anyway(call->space, alias, id, NULL, call->error);
+    return status == MESHSYNC_OK
+               ? msy_wc_push_setting(call, call->collection, MSY_WC_HEAD_KEY,
+                                     meshsync_value_string(id), seen.context.len > 0 ? &seen : NULL)
+               : status;
 }
 
 /* ---- The pin ---- */

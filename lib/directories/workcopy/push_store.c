@@ -138,8 +138,9 @@ static meshsync_status push_store_read_base(struct push_store *store)
     status = msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
     if (status == MESHSYNC_OK && (!is_exact || call->pin.other[0] != '\0') &&
         push->edits.base.count > 0) {
-        status = msy_wc_erased_files(call, MSY_WC_FILES, call->record.state.base.name,
-                                     &push->edits.base, &store->erased);
+        status =
+            msy_wc_erased_files(call, msy_wc_files_of(call->collection),
+                                call->record.state.base.name, &push->edits.base, &store->erased);
     }
     /* Without a selection, the edits have taken over the scan's listing. */
     const struct msy_wc_scan *scan = &push->edits.scan;

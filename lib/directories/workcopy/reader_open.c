@@ -126,7 +126,8 @@ static meshsync_status reader_excuse(meshsync_workcopy_reader *reader)
     struct msy_wc_listing keys = {0};
     const uint64_t missing = reader->version.files - reader->files.count;
     uint64_t erased = 0;
-    const meshsync_status status = msy_wc_erased_keys(call, MSY_WC_FILES, &keys);
+    const meshsync_status status =
+        msy_wc_erased_keys(call, msy_wc_files_of(call->collection), &keys);
     for (uint32_t i = 0; status == MESHSYNC_OK && i < keys.count; i++) {
         struct msy_wc_entry key;
         msy_wc_listing_at(&keys, i, &key);
@@ -150,7 +151,10 @@ static meshsync_status reader_read_log(meshsync_workcopy_reader *reader)
     struct msy_wc_version *version = &reader->version;
     const char *wanted = reader_wanted(reader);
     bool is_exact = false;
+    struct msy_wc_manifest manifest;
     meshsync_status status = reader_sync(reader);
+    status = status == MESHSYNC_OK ? msy_wc_manifest_read(call, &manifest) : status;
+    status = status == MESHSYNC_OK ? msy_wc_manifest_need_path(call, &manifest) : status;
     status = status == MESHSYNC_OK ? reader_check_pin(reader) : status;
     if (status == MESHSYNC_OK && reader->has_pin && call->options.at != NULL) {
         status = msy_wc_name_translate(call, &wanted);

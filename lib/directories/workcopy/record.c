@@ -16,7 +16,7 @@
 #define RECORD_MAGIC "meshwork"
 enum { RECORD_FORMAT = 1, RECORD_BYTES_MAX = 2 * sizeof(struct msy_wc_state) };
 
-/* The file is the magic, the format, these fields and a CRC32C. Each field has its length. */
+/* The file has the magic, the format, these fields with lengths, the collection and a CRC32C. */
 #define RECORD_FIELD(member, is_text, count)                                                       \
     {                                                                                              \
         offsetof(struct msy_wc_state, member), sizeof((struct msy_wc_state *)0)->member, count,    \
@@ -46,6 +46,8 @@ meshsync_status msy_wc_state_encode(const struct msy_wc_state *state, struct msy
             (void)msy_buf_append(out, at, len);
         }
     }
+    /* Only the path of a project has this field, so release 0.5 still reads the others. */
+    (void)msy_buf_append(out, state->collection, strlen(state->collection));
     if (out->failed == MESHSYNC_OK) {
         (void)msy_buf_append_be32(out, msy_crc32c(0, out->data + start, out->len - start));
     }
@@ -76,7 +78,12 @@ meshsync_status msy_wc_state_decode(meshsync_bytes bytes, struct msy_wc_state *s
             }
         }
     }
-    return msy_cursor_left(&in) == 0 ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
+    const size_t len = msy_cursor_left(&in);
+    return len == 0 || (len < sizeof state->collection &&
+                        msy_cursor_copy(&in, state->collection, len) &&
+                        strlen(state->collection) == len && msy_wc_is_collection(state->collection))
+               ? MESHSYNC_OK
+               : MESHSYNC_E_STORE_CORRUPT;
 }
 
 int msy_wc_read_file(int dir_fd, const char *name, struct msy_buf *out)

@@ -3,6 +3,7 @@
 #ifndef MSY_WORKCOPY_RECORD_H
 #define MSY_WORKCOPY_RECORD_H
 
+#include "workcopy/collection.h"
 #include "workcopy/place.h"
 
 #define MSY_WC_RECORD_NAME "record"
@@ -28,6 +29,7 @@ struct msy_wc_state {
     uint8_t link[8];                  /* See msy_wc_record_trust_link(). */
     char only[MSY_WC_ONLY_BYTES_MAX]; /* The selection, one pattern per line, or "" for all. */
     char node[PATH_MAX];
+    char collection[MSY_WC_COLLECTION_BYTES];
 };
 
 /* Too large for a stack. */

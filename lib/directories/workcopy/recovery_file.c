@@ -92,13 +92,12 @@ static int recovery_write(char *directory, const char *name, const char *key)
 }
 
 /* The name needs no quotes in a shell. */
-static void recovery_name(const struct msy_wc_call *call, const uint8_t *id,
-                          char name[RECOVERY_NAME_BYTES])
+static void recovery_name(const char *path, const uint8_t *id, char name[RECOVERY_NAME_BYTES])
 {
     static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-";
     char hex[2 * RECOVERY_ID_BYTES + 1];
     meshsync_hex_format(id, RECOVERY_ID_BYTES, hex);
-    const int len = snprintf(name, RECOVERY_NAME_BYTES, "%.32s", call->place.name);
+    const int len = snprintf(name, RECOVERY_NAME_BYTES, "%.32s", path);
     for (int i = 0; i < len; i++) {
         if (strchr(plain, name[i]) == NULL) {
             name[i] = '_';
@@ -134,7 +133,8 @@ meshsync_status msy_wc_recovery_save(struct msy_wc_call *call, meshsync_space *s
     if (id == NULL) {
         return MESHSYNC_E_CANCELLED;
     }
-    recovery_name(call, id, name);
+    const bool is_project = strcmp(call->place.name, MSY_WC_PROJECT_NAME) == 0;
+    recovery_name(is_project ? strrchr(call->place.parent, '/') + 1 : call->place.name, id, name);
     /* A container may have no place outside its checkout. Git then ignores the file, and a push
      * recognizes it by its content. */
     for (int i = 0; failure != 0 && i < 2 * RECOVERY_PLACES; i++) {

@@ -438,7 +438,8 @@ static meshsync_status remote_await_files(struct msy_wc_call *call,
                                           const struct msy_wc_delivery *delivery,
                                           const struct msy_wc_version *version)
 {
-    const meshsync_content_options options = remote_options(call, MSY_WC_FILES);
+    const meshsync_content_options options =
+        remote_options(call, msy_wc_files_of(version->collection));
     meshsync_token token;
     const meshsync_token *at =
         meshsync_token_parse(version->token, &token, NULL) == MESHSYNC_OK ? &token : NULL;

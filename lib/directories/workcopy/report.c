@@ -34,7 +34,7 @@ meshsync_workcopy_report *msy_wc_report_new(void)
     msy_arena_init(&report->arena, &report->alloc);
     meshsync_workcopy_report *shown = &report->shown;
     shown->size = sizeof *shown;
-    shown->path = shown->directory = shown->space = "";
+    shown->path = shown->directory = shown->space = shown->collection = "";
     shown->version = shown->pinned = shown->latest = shown->patch = "";
     return shown;
 }
@@ -80,18 +80,40 @@ const char *msy_wc_report_text(struct msy_wc_call *call, const char *text)
     return copy != NULL ? memcpy(copy, text, size) : "";
 }
 
+static void report_add_note(struct report *own, const char *text)
+{
+    char *copy = msy_arena_take(&own->arena, strlen(text) + 1);
+    own->has_failed = own->has_failed || copy == NULL;
+    if (copy != NULL &&
+        report_grow(own, &own->notes, &own->notes_cap, own->shown.notes_count, sizeof(char *))) {
+        own->notes[own->shown.notes_count++] = memcpy(copy, text, strlen(text) + 1);
+        own->shown.notes = own->notes;
+    }
+}
+
+void msy_wc_report_replace(meshsync_workcopy_report **report, meshsync_workcopy_report *next)
+{
+    for (size_t i = 0; next != NULL && i < (*report)->notes_count; i++) {
+        bool has = false;
+        for (size_t j = 0; j < next->notes_count; j++) {
+            has = has || strcmp(next->notes[j], (*report)->notes[i]) == 0;
+        }
+        if (!has) {
+            report_add_note((struct report *)next, (*report)->notes[i]);
+        }
+    }
+    meshsync_workcopy_report_free(*report);
+    *report = next;
+}
+
 void msy_wc_note(struct msy_wc_call *call, const char *format, ...)
 {
-    struct report *own = (struct report *)call->report;
     char text[REPORT_NOTE_BYTES_MAX];
     va_list arguments;
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    if (report_grow(own, &own->notes, &own->notes_cap, own->shown.notes_count, sizeof(char *))) {
-        own->notes[own->shown.notes_count++] = msy_wc_report_text(call, text);
-        own->shown.notes = own->notes;
-    }
+    report_add_note((struct report *)call->report, text);
 }
 
 void msy_wc_note_recovery_file(struct msy_wc_call *call, const char *path)

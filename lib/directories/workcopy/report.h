@@ -14,6 +14,8 @@ void *msy_wc_report_take(struct msy_wc_call *call, size_t size);
 const char *msy_wc_report_text(struct msy_wc_call *call, const char *text);
 void msy_wc_note(struct msy_wc_call *call, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Frees *report, and puts `next` in its place. That gets its notes, and may be NULL. */
+void msy_wc_report_replace(meshsync_workcopy_report **report, meshsync_workcopy_report *next);
 /* Adds the last note of a push, which names the file with the recovery key. */
 void msy_wc_note_recovery_file(struct msy_wc_call *call, const char *path);
 /* Returns the path that this note names, or NULL if the report has no such note. */

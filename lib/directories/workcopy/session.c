@@ -19,11 +19,25 @@
 #include "workcopy/erased_copies.h"
 #include "workcopy/manifest.h"
 #include "workcopy/project.h"
+#include "workcopy/project_file.h"
 #include "workcopy/report.h"
 #include "workcopy/storage.h"
 
 #define SESSION_LOCK_NAME "workcopy.lock"
 enum { SESSION_TIMEOUT_MS = 30000, SESSION_RETRY_MS = 20 };
+
+meshsync_status msy_wc_open_record(struct msy_wc_call *call, bool writes)
+{
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_wc_record_open(&call->record, &call->place, writes, call->error)) ==
+               MESHSYNC_E_BUSY &&
+           !call->owns_node) {
+        msy_wc_record_close(&call->record);
+        status = msy_wc_pause(call, SESSION_RETRY_MS);
+    }
+    return status;
+}
 
 meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, bool writes)
 {
@@ -44,19 +58,17 @@ meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, boo
     call->shown = call->place.shown;
     if (status == MESHSYNC_OK) {
         msy_wc_follow_move(&call->place);
-    }
-    while (status == MESHSYNC_OK &&
-           (status = msy_wc_record_open(&call->record, &call->place, writes, call->error)) ==
-               MESHSYNC_E_BUSY &&
-           !call->owns_node) {
-        msy_wc_record_close(&call->record);
-        status = msy_wc_pause(call, SESSION_RETRY_MS);
+        status = msy_wc_open_record(call, writes);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = call->pin_error.status = msy_wc_pin_read(&call->place, &call->pin, &call->pin_error);
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_CONFLICT) {
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            MSY_WC_COPY_DATA(&call->pin, &call->record.state);
+        }
+        memcpy(call->collection, call->pin.collection, sizeof call->collection);
         return MESHSYNC_OK;
     }
     *call->error = call->pin_error;
@@ -171,7 +183,10 @@ static meshsync_status session_choose(struct msy_wc_call *call)
         }
         return status;
     }
-    const char *recorded = call->record.state.node;
+    char *recorded = call->record.state.node;
+    if (recorded[0] == '\0' && call->collection[0] != '\0' && call->place.is_in_git) {
+        msy_wc_project_node(call->alloc, call->place.parent, call->pin.space, recorded);
+    }
     return msy_wc_choose_node(call->place.parent_fd >= 0 ? &call->place : NULL, options->directory,
                               recorded[0] != '\0' ? recorded : NULL, call->directory, call->error);
 }
@@ -275,8 +290,8 @@ meshsync_status msy_wc_open_space(struct msy_wc_call *call, uint32_t access)
 {
     char node[MSY_WC_SHOWN_BYTES];
     const bool has_pin = call->pin_error.status != MESHSYNC_E_NOT_FOUND;
-    const uint8_t *id = has_pin ? call->pin.space : call->record.state.space;
-    if (!has_pin && !call->record.exists) {
+    const uint8_t *id = call->pin.space;
+    if (!has_pin && !call->record.exists && call->collection[0] == '\0') {
         return msy_fail(call->error, MESHSYNC_E_NOT_FOUND,
                         "%s has no pin: push it first, or clone it with a ticket", call->shown);
     }
@@ -314,6 +329,27 @@ meshsync_status msy_wc_open_space(struct msy_wc_call *call, uint32_t access)
                     call->shown, msy_wc_show(call->directory, node));
 }
 
+static meshsync_status session_select(struct msy_wc_call *call, const char *collection)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    char shown[MSY_WC_SHOWN_BYTES];
+    if (collection == NULL || collection[0] == '\0' || strcmp(collection, MSY_WC_FILES) == 0) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_wc_is_collection(collection)
+            ? meshsync_collection_find(call->space, collection, &info, call->error)
+            : MESHSYNC_E_NOT_FOUND;
+    if (status == MESHSYNC_OK) {
+        memcpy(call->collection, collection, strlen(collection) + 1);
+        call->shown = msy_wc_show(collection, call->place.shown);
+    }
+    return status != MESHSYNC_E_NOT_FOUND
+               ? status
+               : msy_fail(call->error, status, "%s has no path with the collection '%s'",
+                          call->shown, msy_wc_show(collection, shown));
+}
+
 meshsync_status msy_wc_open_subject(struct msy_wc_call *call, const struct msy_wc_subject *subject,
                                     uint32_t access)
 {
@@ -325,6 +361,7 @@ meshsync_status msy_wc_open_subject(struct msy_wc_call *call, const struct msy_w
     if (status == MESHSYNC_OK && subject->is_space) {
         call->space = subject->space;
         call->shown = msy_wc_show(space->name, call->place.shown);
+        status = session_select(call, subject->collection);
     } else if (status == MESHSYNC_OK) {
         status = msy_wc_open_space(call, access);
     }
@@ -334,8 +371,11 @@ meshsync_status msy_wc_open_subject(struct msy_wc_call *call, const struct msy_w
                         "%s comes from a live share, which has tags instead of pushed versions",
                         call->shown);
     }
+    status = status == MESHSYNC_OK ? msy_wc_manifest_need_path(call, &manifest) : status;
     if (status == MESHSYNC_OK && subject->is_space) {
-        call->report->path = msy_wc_report_text(call, manifest.name);
+        status = manifest.is_project ? msy_wc_project_path(call, call->scratch) : status;
+        call->report->path =
+            msy_wc_report_text(call, manifest.is_project ? call->scratch : manifest.name);
     }
     return status;
 }
@@ -433,6 +473,7 @@ void msy_wc_describe(struct msy_wc_call *call)
     report->space = msy_wc_report_text(call, space != NULL ? space : "");
     report->directory = msy_wc_report_text(call, call->node != NULL ? call->directory : "");
     report->version = msy_wc_report_text(call, call->record.state.base.name);
+    report->collection = msy_wc_report_text(call, call->collection);
     report->pinned = msy_wc_report_text(call, call->pin.version.name);
 }
 
@@ -520,6 +561,10 @@ meshsync_status msy_wc_run(const struct msy_wc_command *command, const void *arg
 
 static meshsync_status session_locate(struct msy_wc_call *call, const void *path)
 {
+    if (path == NULL) {
+        const meshsync_status status = msy_wc_project_open(call, ".", false);
+        return status == MESHSYNC_OK ? msy_wc_project_open_space(call, MSY_WC_READS) : status;
+    }
     const meshsync_status status = msy_wc_open_path(call, path, false);
     return status == MESHSYNC_OK ? msy_wc_open_space(call, MSY_WC_READS) : status;
 }

@@ -99,6 +99,8 @@ void msy_wc_end(struct msy_wc_call *call);
 /* Opens the place and the record, and reads the pin. A writer waits for the record's lock, but
  * gets E_BUSY if it has opened the node, for which the lock's holder may be waiting. */
 meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, bool writes);
+/* The step of it that opens the record of call->place. */
+meshsync_status msy_wc_open_record(struct msy_wc_call *call, bool writes);
 /* Returns E_STATE if call->place is a synced folder, or lies in one. */
 meshsync_status msy_wc_refuse_synced(struct msy_wc_call *call);
 
@@ -112,7 +114,8 @@ enum msy_wc_access {
 enum { MSY_WC_BROWSES = MSY_WC_WRITES | MSY_WC_OR_READS | MSY_WC_USES_KEY };
 /* Chooses and opens the node. The path need not be open. */
 meshsync_status msy_wc_open_node(struct msy_wc_call *call, uint32_t access);
-/* Opens the node, and in it the space that the pin, or else the record, names. */
+/* Opens the node, and in it the space that the pin, or else the record, names. The first push of a
+ * project's path has neither, and sets call->pin and call->collection first. */
 meshsync_status msy_wc_open_space(struct msy_wc_call *call, uint32_t access);
 /* Opens the temporary node of the read key for the space `id`, or of the only key for NULL. */
 meshsync_status msy_wc_open_key(struct msy_wc_call *call, const char *keys, const uint8_t *id);
@@ -127,6 +130,7 @@ bool msy_wc_node_is_borrowed(const char *directory);
 struct msy_wc_subject {
     const char *path;
     meshsync_space *space;
+    const char *collection; /* With a project's space, or NULL. */
     bool is_space;
 };
 /* Sets call->space, and checks that it holds versions. The record is opened for reading. */

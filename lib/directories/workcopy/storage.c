@@ -481,8 +481,8 @@ static meshsync_status storage_restock(void *user, const char *tag)
     }
     restock->call = call;
     restock->is_file = !S_ISDIR(about.st_mode);
-    const meshsync_status status =
-        msy_wc_each_value(call, MSY_WC_FILES, tag, storage_restock_value, restock);
+    const meshsync_status status = msy_wc_each_value(call, msy_wc_files_of(call->collection), tag,
+                                                     storage_restock_value, restock);
     msy_free(call->alloc, restock, sizeof *restock);
     return status;
 }

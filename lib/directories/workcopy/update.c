@@ -202,10 +202,10 @@ static meshsync_status update_read_target(struct msy_wc_update *update,
 
 /* ---- The local side ---- */
 
-/* False if the pin names another space than the record does, as after a Git checkout. */
+/* False if the pin names other data than the record does, as after a Git checkout. */
 static bool update_is_same_data(const struct msy_wc_call *call)
 {
-    return memcmp(call->record.state.space, call->pin.space, sizeof call->pin.space) == 0;
+    return MSY_WC_SAME_DATA(&call->record.state, &call->pin);
 }
 
 static meshsync_status update_read_base(struct msy_wc_update *update)
@@ -219,11 +219,13 @@ static meshsync_status update_read_base(struct msy_wc_update *update)
         return msy_wc_listing_load(call, &state->base, &update->base);
     }
     meshsync_status status = msy_wc_find_space(call, state->space, &call->space);
+    memcpy(call->collection, state->collection, sizeof call->collection);
     update->is_base_kept =
         state->base.name[0] == '\0' ||
         (call->space != NULL &&
          msy_wc_tag_get(call, state->base.name, MSY_WC_TARGET, &tag) == MESHSYNC_OK);
     call->space = pinned;
+    memcpy(call->collection, call->pin.collection, sizeof call->collection);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -495,7 +497,7 @@ static meshsync_status update_record_target(struct msy_wc_update *update)
         state->base = (struct msy_wc_ref){.name = ""};
     }
     if (state->base.name[0] == '\0') {
-        memcpy(state->space, call->pin.space, sizeof state->space);
+        MSY_WC_COPY_DATA(state, &call->pin);
         (void)snprintf(state->only, sizeof state->only, "%s", update->only);
         msy_git_hide_path(call->place.parent, call->place.name, false);
     }
@@ -527,7 +529,7 @@ static meshsync_status update_record_base(struct msy_wc_update *update,
     } else if (update_record_conflict(update, goal->conflict) != MESHSYNC_OK) {
         return call->error->status;
     }
-    memcpy(state->space, call->pin.space, sizeof state->space);
+    MSY_WC_COPY_DATA(state, &call->pin);
     (void)snprintf(state->only, sizeof state->only, "%s", update->only);
     state->base = update->version.ref;
     state->pulling = (struct msy_wc_ref){.name = ""};

@@ -224,7 +224,7 @@ bool msy_wc_reuse_wants(const struct msy_wc_update *update, const struct msy_wc_
     struct msy_wc_entry base;
     return update->reuse.is_on && !update->stores_base &&
            local->root.size > MSY_CONTENT_INLINE_BYTES_MAX &&
-           memcmp(call->record.state.space, call->pin.space, sizeof call->pin.space) == 0 &&
+           MSY_WC_SAME_DATA(&call->record.state, &call->pin) &&
            msy_wc_listing_find(&update->base, local->path, &base) &&
            msy_wc_entry_equal(local, &base) &&
            !msy_wc_listing_find(&update->erased, local->path, NULL) &&

@@ -379,6 +379,7 @@ static meshsync_status plan_prove_copies(struct plan *plan)
     struct msy_wc_update *update = plan->update;
     struct msy_wc_call *call = update->call;
     meshsync_tag tag = {.size = sizeof tag};
+    struct msy_wc_tag own;
     char after[MSY_WC_NAME_BYTES] = "";
     bool *is_kept = msy_new(call->alloc, update->scan.files.count);
     if (is_kept == NULL) {
@@ -391,7 +392,10 @@ static meshsync_status plan_prove_copies(struct plan *plan)
     while (status == MESHSYNC_OK && plan->unproven > 0 &&
            (status = meshsync_tag_next(call->space, after, &tag, call->error)) == MESHSYNC_OK) {
         memcpy(after, tag.name, sizeof after);
-        status = tag.of[0] == '\0' ? plan_search_tag(plan, tag.name, is_kept) : status;
+        /* Another path's version sees this collection too, but does not keep its bytes. */
+        const bool keeps = call->collection[0] == '\0' ||
+                           msy_wc_tag_get(call, tag.name, MSY_WC_EXACT, &own) == MESHSYNC_OK;
+        status = keeps && tag.of[0] == '\0' ? plan_search_tag(plan, tag.name, is_kept) : status;
     }
     msy_free(call->alloc, is_kept, update->scan.files.count);
     for (uint32_t i = 0; status == MESHSYNC_E_END && i < update->steps_count; i++) {

@@ -2,7 +2,13 @@
 /* Encodes and validates the record of a version (docs/internals/versions.md). */
 #include "workcopy/versions.h"
 
-enum { VERSION_FORMAT = 1, VERSION_IS_FILE = 1, VERSION_IS_DETACHED = 2, VERSION_IS_ON_BRANCH = 4 };
+enum {
+    VERSION_FORMAT = 1,
+    VERSION_IS_FILE = 1,
+    VERSION_IS_DETACHED = 2,
+    VERSION_IS_ON_BRANCH = 4,
+    VERSION_HAS_COLLECTION = 8
+};
 
 bool msy_wc_is_id(meshsync_bytes name)
 {
@@ -25,9 +31,11 @@ meshsync_status msy_wc_version_encode(const struct msy_wc_version *version, stru
 {
     const size_t start = msy_buf_begin(out);
     (void)msy_buf_append_u8(out, VERSION_FORMAT);
-    (void)msy_buf_append_u8(out, (uint8_t)((version->is_file ? VERSION_IS_FILE : 0) |
-                                           (version->is_detached ? VERSION_IS_DETACHED : 0) |
-                                           (version->is_on_branch ? VERSION_IS_ON_BRANCH : 0)));
+    (void)msy_buf_append_u8(
+        out, (uint8_t)((version->is_file ? VERSION_IS_FILE : 0) |
+                       (version->is_detached ? VERSION_IS_DETACHED : 0) |
+                       (version->is_on_branch ? VERSION_IS_ON_BRANCH : 0) |
+                       (version->collection[0] != '\0' ? VERSION_HAS_COLLECTION : 0)));
     (void)msy_buf_append(out, version->ref.hash, sizeof version->ref.hash);
     (void)msy_buf_append_varint(out, version->depth);
     (void)msy_buf_append_varint(out, version->files);
@@ -39,6 +47,9 @@ meshsync_status msy_wc_version_encode(const struct msy_wc_version *version, stru
     version_put_text(out, version->token);
     version_put_text(out, version->tag);
     version_put_text(out, version->message);
+    if (version->collection[0] != '\0') {
+        version_put_text(out, version->collection);
+    }
     return msy_buf_end(out, start);
 }
 
@@ -79,7 +90,10 @@ meshsync_status msy_wc_version_decode(meshsync_bytes bytes, struct msy_wc_versio
     /* Later releases may append fields. */
     return is_valid && version_get_text(&in, version->token, sizeof version->token) &&
                    version_get_text(&in, version->tag, sizeof version->tag) &&
-                   version_get_text(&in, version->message, sizeof version->message)
+                   version_get_text(&in, version->message, sizeof version->message) &&
+                   ((flags & VERSION_HAS_COLLECTION) == 0 ||
+                    (version_get_text(&in, version->collection, sizeof version->collection) &&
+                     msy_wc_is_collection(version->collection)))
                ? MESHSYNC_OK
                : MESHSYNC_E_PROTOCOL;
 }

@@ -28,8 +28,9 @@ static meshsync_status versions_begin(struct msy_wc_call *call, struct msy_store
     return status;
 }
 
-meshsync_status msy_wc_tag_get(struct msy_wc_call *call, const char *name, enum msy_wc_seek seek,
-                               struct msy_wc_tag *out)
+/* Takes and returns stored names. */
+static meshsync_status versions_read_tag(struct msy_wc_call *call, const char *name,
+                                         enum msy_wc_seek seek, struct msy_wc_tag *out)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_tag tag;
@@ -77,15 +78,34 @@ static meshsync_status versions_author(struct msy_wc_call *call, const uint8_t *
     return status;
 }
 
-static meshsync_status versions_lookup(struct msy_wc_call *call, const char *name,
-                                       meshsync_snapshot **snapshot, meshsync_entry *entry)
+static meshsync_status versions_lookup(struct msy_wc_call *call, const char *collection,
+                                       const char *name, meshsync_snapshot **snapshot,
+                                       meshsync_entry *entry)
 {
-    const meshsync_bytes key = msy_key_name(name);
+    char stored[MSY_WC_NAME_BYTES];
+    (void)msy_wc_qualify(collection, name, stored); /* Keys are short. */
+    const meshsync_bytes key = msy_key_name(stored);
     const meshsync_status status = meshsync_snapshot_open(call->space, snapshot, call->error);
     memset(entry, 0, sizeof *entry);
     return status == MESHSYNC_OK ? meshsync_get(*snapshot, MSY_VERSIONS_COLLECTION,
                                                 &(meshsync_path){&key, 1}, entry, call->error)
                                  : status;
+}
+
+meshsync_status msy_wc_setting_get(struct msy_wc_call *call, const char *collection,
+                                   const char *name, char *text, size_t size)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    const meshsync_status status = versions_lookup(call, collection, name, &snapshot, &entry);
+    const size_t len =
+        status == MESHSYNC_OK && entry.value.bytes.len < size ? entry.value.bytes.len : 0;
+    if (len > 0) {
+        memcpy(text, entry.value.bytes.data, len);
+    }
+    text[len] = '\0';
+    meshsync_snapshot_close(snapshot);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 static meshsync_status versions_read(struct msy_wc_call *call, const char *id,
@@ -94,7 +114,7 @@ static meshsync_status versions_read(struct msy_wc_call *call, const char *id,
     meshsync_snapshot *snapshot = NULL;
     meshsync_sibling writer;
     meshsync_entry entry;
-    meshsync_status status = versions_lookup(call, id, &snapshot, &entry);
+    meshsync_status status = versions_lookup(call, "", id, &snapshot, &entry);
     if (status == MESHSYNC_OK) {
         status = meshsync_sibling_at(snapshot, entry.siblings_count - 1, &writer, call->error);
     }
@@ -105,12 +125,69 @@ static meshsync_status versions_read(struct msy_wc_call *call, const char *id,
                         status == MESHSYNC_E_PROTOCOL ? "has an invalid record; use another version"
                                                       : "needs a later release; update meshsync");
     }
+    if (status == MESHSYNC_OK && call->collection[0] != '\0' &&
+        strcmp(call->collection, version->collection) != 0) {
+        memset(version, 0, sizeof *version);
+        return MESHSYNC_E_NOT_FOUND;
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
     memcpy(version->ref.name, id, MSY_WC_ID_BYTES);
     version->hlc = writer.hlc;
     return versions_author(call, writer.device, version->author);
+}
+
+/* Shortens the name of a stored tag. Returns E_NOT_FOUND if it is not the path's. */
+static meshsync_status versions_own_tag(struct msy_wc_call *call, struct msy_wc_tag *tag)
+{
+    struct msy_wc_version version;
+    const char *name = msy_wc_unqualify(call->collection, tag->name);
+    if (name == NULL) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    if (name != tag->name) {
+        memmove(tag->name, name, strlen(name) + 1);
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = versions_read(call, name, &version);
+    return status == MESHSYNC_E_PROTOCOL      ? MESHSYNC_E_NOT_FOUND
+           : status == MESHSYNC_E_UNSUPPORTED ? MESHSYNC_OK
+                                              : status;
+}
+
+/* `after` is a stored name. */
+static meshsync_status versions_next_tag(struct msy_wc_call *call, const char *after,
+                                         struct msy_wc_tag *out)
+{
+    meshsync_status status = versions_read_tag(call, after, MSY_WC_NEXT, out);
+    while (status == MESHSYNC_OK && call->collection[0] != '\0' &&
+           (status = versions_own_tag(call, out)) == MESHSYNC_E_NOT_FOUND) {
+        status = versions_read_tag(call, out->name, MSY_WC_NEXT, out);
+    }
+    return status;
+}
+
+meshsync_status msy_wc_tag_get(struct msy_wc_call *call, const char *name, enum msy_wc_seek seek,
+                               struct msy_wc_tag *out)
+{
+    char stored[MSY_WC_NAME_BYTES] = "", wanted[MSY_WC_NAME_BYTES];
+    if (call->collection[0] == '\0') {
+        return versions_read_tag(call, name, seek, out);
+    }
+    const bool fits = name[0] == '\0' || msy_wc_qualify(call->collection, name, stored);
+    if (seek == MSY_WC_NEXT) {
+        return versions_next_tag(call, stored, out);
+    }
+    (void)snprintf(wanted, sizeof wanted, "%s", name);
+    meshsync_status status =
+        fits ? versions_read_tag(call, stored, seek, out) : MESHSYNC_E_NOT_FOUND;
+    status = status == MESHSYNC_OK ? versions_own_tag(call, out) : status;
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        (void)versions_unknown(call, wanted);
+        memset(out, 0, sizeof *out);
+    }
+    return status;
 }
 
 meshsync_status msy_wc_version_get(struct msy_wc_call *call, const char *id,
@@ -130,7 +207,10 @@ meshsync_status msy_wc_version_get(struct msy_wc_call *call, const char *id,
     version->is_pruned = status == MESHSYNC_E_NOT_FOUND;
     memcpy(version->digest, tag.digest, sizeof tag.digest);
     if (status == MESHSYNC_OK && version->tag[0] != '\0') {
-        status = msy_wc_tag_get(call, version->tag, MSY_WC_EXACT, &tag);
+        char stored[MSY_WC_NAME_BYTES];
+        status = msy_wc_qualify(version->collection, version->tag, stored)
+                     ? versions_read_tag(call, stored, MSY_WC_EXACT, &tag)
+                     : MESHSYNC_E_NOT_FOUND;
     }
     if (status != MESHSYNC_OK || (!tag.is_ambiguous && !msy_wc_tag_names(&tag, version))) {
         version->tag[0] = '\0';
@@ -146,12 +226,19 @@ static meshsync_status versions_search(struct msy_wc_call *call, const char *pre
     meshsync_status status = MESHSYNC_OK;
     id[0] = '\0';
     for (const char *after = prefix;
-         (status = msy_wc_tag_get(call, after, MSY_WC_NEXT, &tag)) == MESHSYNC_OK &&
+         (status = versions_read_tag(call, after, MSY_WC_NEXT, &tag)) == MESHSYNC_OK &&
          strncmp(tag.name, prefix, strlen(prefix)) == 0;
          after = tag.name) {
         if (!msy_wc_is_id(msy_key_name(tag.name)) ||
             (same != NULL && memcmp(tag.digest, same->digest, sizeof tag.digest) != 0)) {
             continue;
+        }
+        status = call->collection[0] != '\0' ? versions_own_tag(call, &tag) : MESHSYNC_OK;
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            continue;
+        }
+        if (status != MESHSYNC_OK) {
+            return status;
         }
         if (id[0] != '\0') {
             return msy_fail(call->error, MESHSYNC_E_INVALID,
@@ -228,7 +315,7 @@ meshsync_status msy_wc_version_files(struct msy_wc_call *call, const struct msy_
     uint8_t hash[MESHSYNC_DIGEST_BYTES];
     listing->is_file = version->is_file;
     const meshsync_status status =
-        msy_wc_listing_read(call, MSY_WC_FILES, version->ref.name, listing);
+        msy_wc_listing_read(call, msy_wc_files_of(version->collection), version->ref.name, listing);
     if (status == MESHSYNC_OK) {
         msy_wc_listing_hash(listing, hash);
     } else {
@@ -257,7 +344,8 @@ static meshsync_status versions_read_heads(struct msy_wc_call *call, struct msy_
     meshsync_sibling sibling;
     meshsync_entry entry;
     memset(heads, 0, sizeof *heads);
-    meshsync_status status = versions_lookup(call, MSY_WC_HEAD_KEY, &snapshot, &entry);
+    meshsync_status status =
+        versions_lookup(call, call->collection, MSY_WC_HEAD_KEY, &snapshot, &entry);
     if (entry.context.len > 0 && entry.context.len <= sizeof heads->context) {
         memcpy(heads->context, entry.context.data, entry.context.len);
         heads->context_len = entry.context.len;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The records of a path's versions and heads (docs/internals/versions.md). Any writer of the space
- * can forge them, so they are validated, and every walk through them is bounded. */
+ * can forge them, so they are validated, and every walk through them is bounded. The functions take
+ * and return the short names of call->collection, and know no version of another path. */
 #ifndef MSY_WORKCOPY_VERSIONS_H
 #define MSY_WORKCOPY_VERSIONS_H
 
@@ -29,6 +30,7 @@ struct msy_wc_version {
     char token[2 * MESHSYNC_TOKEN_BYTES_MAX]; /* The data version that was tagged. */
     char tag[MSY_WC_NAME_BYTES]; /* The tag that the push gave it, unless that is deleted. */
     char message[MESHSYNC_TAG_NOTE_BYTES_MAX + 1];
+    char collection[MSY_WC_COLLECTION_BYTES];
 
     /* These are not part of the record. */
     bool is_pruned;
@@ -66,6 +68,11 @@ static inline bool msy_wc_is_unusable(meshsync_status status)
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ||
            status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_UNSUPPORTED;
 }
+
+/* Gets the text of a key such as "branch", or "" if there is none or it does not fit. `collection`
+ * qualifies the key. */
+meshsync_status msy_wc_setting_get(struct msy_wc_call *call, const char *collection,
+                                   const char *name, char *text, size_t size);
 
 bool msy_wc_is_id(meshsync_bytes name);
 meshsync_status msy_wc_version_encode(const struct msy_wc_version *version, struct msy_buf *out);

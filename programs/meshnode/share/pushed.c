@@ -21,6 +21,7 @@
 struct pushed {
     struct sharing sharing; /* First, so that a callback can cast it. */
     const uint8_t *space;
+    const char *name; /* For messages. */
 };
 
 int pushed_refuse(struct cli_context *ctx, cli_options options, const char *reason)
@@ -36,18 +37,18 @@ int pushed_refuse(struct cli_context *ctx, cli_options options, const char *reas
 static int pushed_prepare(struct sharing *sharing)
 {
     struct cli_context *ctx = sharing->ctx;
+    const char *name = ((struct pushed *)sharing)->name;
     meshsync_space_info info = {.size = sizeof info};
     ctx->space = sharing_space(ctx->node, ((struct pushed *)sharing)->space);
     if (ctx->space == NULL) {
-        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND, VERSIONS_NOT_ON_NODE, ctx->dir,
-                        ctx->args.argv[0]);
+        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND, VERSIONS_NOT_ON_NODE, ctx->dir, name);
     }
     const meshsync_status status = meshsync_space_get_info(ctx->space, &info, &sharing->error);
     if (status == MESHSYNC_OK && (info.rights & MESHSYNC_ACTION_INVITE) == 0) {
         return cli_fail(ctx, MESHSYNC_E_REFUSED,
                         "this device may not give others access to '%s'; ask the person who first "
                         "pushed it",
-                        ctx->args.argv[0]);
+                        name);
     }
     if (sharing->has_storage) {
         sharing->retries = 0; /* The outage of a storage is no sign that the node has stopped. */
@@ -158,6 +159,12 @@ static void pushed_suggest_path(const char *path, char out[NAME_MAX + 1])
 
 int pushed_share(struct cli_context *ctx, const struct msy_wc_lookup *found)
 {
+    if (found->collection[0] != '\0') {
+        return cli_fail(ctx, MESHSYNC_E_REFUSED,
+                        "'%s' belongs to a project, whose tickets and keys open all its paths; to "
+                        "share them all, omit the path in the project's checkout",
+                        ctx->args.argv[0]);
+    }
     const bool revokes = cli_given(&ctx->args, CLI_OPT_REVOKE_KEY);
     const bool has_storage = versions_have_storage(ctx, found);
     bool serves = !has_storage;
@@ -172,12 +179,16 @@ int pushed_share(struct cli_context *ctx, const struct msy_wc_lookup *found)
                                         .stays = serves && !revokes,
                                         .has_storage = has_storage,
                                         .is_pushed = true,
-                                        .manifest.collection = "files",
+                                        .is_project = found->is_project,
                                         .ctx = ctx,
                                         .fd = -1},
-                            .space = found->space};
+                            .space = found->space,
+                            .name = found->is_project ? VERSIONS_PROJECT : ctx->args.argv[0]};
     memcpy(pushed.sharing.path, found->path, sizeof found->path);
-    pushed_suggest_path(found->path, pushed.sharing.manifest.name);
+    if (!found->is_project) {
+        memcpy(pushed.sharing.manifest.collection, MSY_WC_FILES, sizeof MSY_WC_FILES);
+        pushed_suggest_path(found->path, pushed.sharing.manifest.name);
+    }
     const int code =
         pushed_refuse(ctx, CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_WORK_DIR, CLI_OPT_COPY_LINKS),
                       "does not apply, because this path is shared as it was pushed; omit it");

@@ -408,14 +408,17 @@ static int share_print(struct sharing *sharing, const meshsync_invite *invite, c
             io_errf(&ctx->io, "Serving HTTP at %s. 'meshnode ui' prints a link to the dashboard.\n",
                     url);
         }
-        if (sharing->is_pushed) {
+        if (sharing->is_project) {
+            io_errf(&ctx->io,
+                    "Sharing all paths of the project '%s'. In the other checkout, run:\n", space);
+        } else if (sharing->is_pushed) {
             io_errf(&ctx->io, "Sharing the pushed versions of %s. On the other machine, run:\n",
                     sharing->path);
         } else {
             io_errf(&ctx->io, "Sharing %s as the space '%s'. On the other machine, run:\n",
                     sharing->path, space);
         }
-        io_printf(&ctx->io, "meshnode clone %s ./%s\n", ticket,
+        io_printf(&ctx->io, "meshnode clone %s%s%s\n", ticket, sharing->is_project ? "" : " ./",
                   sharing->is_pushed || manifest_is_file(&sharing->manifest)
                       ? sharing->manifest.name
                       : name);
@@ -561,7 +564,6 @@ static int share_open(struct sharing *sharing, const char *given)
 
 int cmd_share(struct cli_context *ctx, int argc, char **argv)
 {
-    (void)argc;
     struct sharing sharing = {
         .prepare = share_prepare, .work = share_work, .stays = true, .ctx = ctx, .fd = -1};
     uint64_t expires_ms = 0;
@@ -570,10 +572,15 @@ int cmd_share(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    const meshsync_status pushed = versions_lookup(ctx, argv[0], &found, &sharing.error);
+    const meshsync_status pushed =
+        versions_lookup(ctx, argc > 0 ? argv[0] : VERSIONS_PROJECT, &found, &sharing.error);
     if (pushed != MESHSYNC_E_NOT_FOUND) {
         return pushed == MESHSYNC_OK ? pushed_share(ctx, &found)
                                      : cli_error(ctx, pushed, &sharing.error);
+    }
+    if (argc == 0) {
+        return cli_usage(
+            ctx, "give the PATH to share, or run this in a project ('meshnode project create')");
     }
     if (cli_given(&ctx->args, CLI_OPT_READ_KEY) || cli_given(&ctx->args, CLI_OPT_REVOKE_KEY)) {
         return cli_fail(

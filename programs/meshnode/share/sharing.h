@@ -118,6 +118,7 @@ struct sharing {
     bool names_directory;
     bool has_storage; /* The pushed path needs no server. */
     bool is_pushed;   /* manifest.name is then the path to suggest, quoted for a shell. */
+    bool is_project;  /* With is_pushed. The manifest is then empty. */
 };
 
 /* ---- host.c ---- */

@@ -264,6 +264,12 @@ static int path_run_each(struct cli_context *ctx, int argc, char **argv, path_fu
     return code;
 }
 
+int cmd_project_create(struct cli_context *ctx, int argc, char **argv)
+{
+    return path_run(ctx, argc > 0 ? argv[0] : NULL, meshsync_workcopy_project_create,
+                    PATH_REPORT_PROJECT);
+}
+
 int cmd_push(struct cli_context *ctx, int argc, char **argv)
 {
     return path_run_each(ctx, argc, argv, meshsync_workcopy_push, PATH_REPORT_PUSH);

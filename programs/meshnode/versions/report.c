@@ -8,9 +8,11 @@
 #include <time.h>
 
 #include "escape.h"
+#include "home_paths.h"
 #include "reader/remedies.h"
 #include "remedies.h"
 #include "values/values.h"
+#include "versions/versions.h"
 
 enum {
     REPORT_FAULTS_MAX = 20, /* Keeps the error itself on the screen. */
@@ -310,12 +312,21 @@ int path_report_print(struct cli_context *ctx, enum path_report_kind kind,
         return report_json(ctx, kind, report) ? CLI_EXIT_DONE : no_memory(ctx);
     }
     switch (kind) {
+    case PATH_REPORT_PROJECT:
+        io_printf(&ctx->io,
+                  report->created != 0 ? "created the project '%s'; commit %s, and push its paths\n"
+                                       : "the project '%s' is in %s\n",
+                  report->space, report->path);
+        break;
     case PATH_REPORT_PUSH:
         report_summary(ctx, report->created != 0 ? "is pushed as" : "is already pushed as", report);
         break;
     case PATH_REPORT_PULL:
         if (cli_given(&ctx->args, CLI_OPT_FETCH)) {
             report_fetched(ctx, report);
+        } else if (strcmp(path_file_name(report->path), VERSIONS_PROJECT) == 0) {
+            io_printf(&ctx->io, "joined the project '%s', which has no pins here yet\n",
+                      report->space);
         } else {
             report_summary(ctx, "is at", report);
         }

@@ -8,6 +8,7 @@
 #include "cli.h"
 
 enum path_report_kind {
+    PATH_REPORT_PROJECT,
     PATH_REPORT_PUSH,
     PATH_REPORT_PULL,
     PATH_REPORT_STATUS,

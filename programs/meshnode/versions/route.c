@@ -203,7 +203,9 @@ static int route_replace(struct cli_context *ctx, int index)
 int versions_route(struct cli_context *ctx)
 {
     const cli_handler handler = ctx->command->handler;
-    const char *first = ctx->args.argv[0];
+    const bool is_for_project =
+        handler == cmd_project_create || (handler == cmd_share && ctx->args.argc == 0);
+    const char *first = is_for_project ? VERSIONS_PROJECT : ctx->args.argv[0];
     meshsync_error error = {.status = MESHSYNC_OK};
     struct msy_wc_lookup found;
     meshsync_status status = route_default(ctx, &error);
@@ -217,9 +219,9 @@ int versions_route(struct cli_context *ctx)
             handler == cmd_path_diff ? "give a space and a version"
                                      : "omit it for the status of the node");
     }
-    if (is_pushed || handler == cmd_push || handler == cmd_pull || handler == cmd_log ||
-        handler == cmd_prune || handler == cmd_path_status || handler == cmd_ls ||
-        handler == cmd_cat) {
+    if (is_pushed || is_for_project || handler == cmd_push || handler == cmd_pull ||
+        handler == cmd_log || handler == cmd_prune || handler == cmd_path_status ||
+        handler == cmd_ls || handler == cmd_cat) {
         versions_choose_node(ctx, first);
         return CLI_EXIT_DONE;
     }

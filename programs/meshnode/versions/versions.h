@@ -7,6 +7,8 @@
 #include "cli.h"
 #include "workcopy/lookup.h"
 
+#define VERSIONS_PROJECT ".meshproject" /* As a path, it stands for the project. */
+
 /* Options of the commands that contact other machines. */
 #define VERSIONS_NETWORK_OPTIONS                                                                   \
     CLI_OPT_PEER, CLI_OPT_PROXY, CLI_OPT_STORAGE, CLI_OPT_OFFLINE, CLI_OPT_TIMEOUT, CLI_OPT_VERBOSE
@@ -31,6 +33,7 @@
     "DIR"
 
 /* ---- path_commands.c ---- */
+int cmd_project_create(struct cli_context *ctx, int argc, char **argv);
 int cmd_push(struct cli_context *ctx, int argc, char **argv);
 int cmd_pull(struct cli_context *ctx, int argc, char **argv);
 int cmd_log(struct cli_context *ctx, int argc, char **argv);

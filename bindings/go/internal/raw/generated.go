@@ -1161,9 +1161,10 @@ type WorkcopyReport struct {
 	Next          *WorkcopyReport
 	Renames       **byte
 	Patch         *byte
+	Collection    *byte
 }
 
-var _ [448]int = [unsafe.Sizeof(WorkcopyReport{})]int{}
+var _ [456]int = [unsafe.Sizeof(WorkcopyReport{})]int{}
 var _ [8]int = [unsafe.Offsetof(WorkcopyReport{}.Path)]int{}
 var _ [16]int = [unsafe.Offsetof(WorkcopyReport{}.Directory)]int{}
 var _ [24]int = [unsafe.Offsetof(WorkcopyReport{}.Space)]int{}
@@ -1188,6 +1189,7 @@ var _ [168]int = [unsafe.Offsetof(WorkcopyReport{}.Error)]int{}
 var _ [424]int = [unsafe.Offsetof(WorkcopyReport{}.Next)]int{}
 var _ [432]int = [unsafe.Offsetof(WorkcopyReport{}.Renames)]int{}
 var _ [440]int = [unsafe.Offsetof(WorkcopyReport{}.Patch)]int{}
+var _ [448]int = [unsafe.Offsetof(WorkcopyReport{}.Collection)]int{}
 
 type WorkcopyVersion struct {
 	Size         int
@@ -1776,7 +1778,7 @@ func (c *Call) WorkcopyPrune(path_ *byte, keep_ uint64, options_ *WorkcopyOption
 
 func (c *Call) WorkcopyReportFree(report_ *WorkcopyReport) {
 	if report_ != nil {
-		report_.Size = 448
+		report_.Size = 456
 	}
 	C.go_meshsync_workcopy_report_free(unsafe.Pointer(report_))
 }

@@ -3011,7 +3011,7 @@ pub struct meshsync_workcopy_options {
     pub node_options: *const meshsync_options,
     /// The node's folder. The default is $MESHNODE_DIR, the node that the path last used, an existing ./meshnode-data, or ~/meshnode-data.
     pub directory: *const c_char,
-    /// Read keys, for use with a temporary node. The default is $MESHNODE_KEY.
+    /// Read or write keys, for a temporary node. The default is $MESHNODE_KEY.
     pub key: *const c_char,
     /// Addresses to dial besides the known ones.
     pub peers: *const *const c_char,
@@ -3146,9 +3146,11 @@ pub struct meshsync_workcopy_report {
     pub renames: *const *const c_char,
     /// diff with MESHSYNC_WORKCOPY_LINES: a unified diff of the text files.
     pub patch: *const c_char,
+    /// The collection of a project's path, or "" for any other path.
+    pub collection: *const c_char,
 }
 default!(meshsync_workcopy_report, size);
-layout!(meshsync_workcopy_report 448: size 0, path 8, directory 16, space 24, version 32, pinned 40, latest 48, versions 56, versions_count 64, files 72, files_count 80, notes 88, notes_count 96, added 104, modified 112, removed 120, bytes 128, heads 136, created 144, copies 152, interrupted 160, error 168, next 424, renames 432, patch 440);
+layout!(meshsync_workcopy_report 456: size 0, path 8, directory 16, space 24, version 32, pinned 40, latest 48, versions 56, versions_count 64, files 72, files_count 80, notes 88, notes_count 96, added 104, modified 112, removed 120, bytes 128, heads 136, created 144, copies 152, interrupted 160, error 168, next 424, renames 432, patch 440, collection 448);
 /// Selects the rows and columns that meshsync_table_to_arrow() reads.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4782,11 +4784,13 @@ unsafe extern "C" {
     pub fn meshsync_history_open_kept(space: *mut meshsync_space, history: *mut *mut meshsync_history, error: *mut meshsync_error) -> meshsync_status;
     /// Find a version like meshsync_version_locate(), but give the positions of If is 0, position-\>kept is 1 for a tag whose whole lineage is kept. position-\>old_changes is not 0 if the version ends in a change whose position is a guess.
     pub fn meshsync_history_locate(history: *mut meshsync_history, version: *const c_char, bounds: *mut meshsync_version_bound, count: usize, position: *mut meshsync_version_position, error: *mut meshsync_error) -> meshsync_status;
+    /// Create a project, and write `.meshproject` at the top of a Git work tree. The first push of a path in that work tree then adds it to the project, unless it has its own options-\>to.
+    pub fn meshsync_workcopy_project_create(directory: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
     /// Record exactly what is in a directory or file, and write its pin. If nothing has changed, no version is made. The report lists the version, or all heads if they are the cause of a failure.
     pub fn meshsync_workcopy_push(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
     /// Make a path equal to its pinned version, or to options-\>at. The report lists that version.
     pub fn meshsync_workcopy_pull(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Join a pushed path with a ticket, and pull it as meshsync_workcopy_pull() does.
+    /// Join a pushed path or a project with a ticket, and pull as meshsync_workcopy_pull() does.
     pub fn meshsync_workcopy_clone(ticket: *const c_char, path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
     /// List the files that were changed since the last push or pull. The report's versions are that base, and then the other heads that this node knows. No peer is contacted.
     pub fn meshsync_workcopy_status(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
@@ -4796,12 +4800,16 @@ unsafe extern "C" {
     pub fn meshsync_workcopy_diff(path: *const c_char, before: *const c_char, after: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
     /// Delete old versions for all members, and free their bytes. Their pins stop working. The report lists them. These versions stay: the newest the path's base and pin, the heads and their common ancestor, and those that have a tag or alias, or were pushed with MESHSYNC_WORKCOPY_DETACH.
     pub fn meshsync_workcopy_prune(path: *const c_char, keep: u64, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Find the node and the space of a pushed path, for example to invite somebody. The report has `directory`, `space`, `version` and `pinned`.
+    /// Find the node and the space of a pushed path, for example to invite somebody. The report has `directory`, `space`, `collection`, `version` and `pinned`.
     pub fn meshsync_workcopy_locate(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_workcopy_log(), but for a node that has the space and no working copy.
     pub fn meshsync_workcopy_space_log(space: *mut meshsync_space, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_workcopy_diff(), but for a space. Neither version may be NULL.
     pub fn meshsync_workcopy_space_diff(space: *mut meshsync_space, before: *const c_char, after: *const c_char, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_workcopy_space_log(), for the path of a project that has this collection. NULL or "" selects the only path of any other space.
+    pub fn meshsync_workcopy_collection_log(space: *mut meshsync_space, collection: *const c_char, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_workcopy_space_diff(), for a path as in meshsync_workcopy_collection_log().
+    pub fn meshsync_workcopy_collection_diff(space: *mut meshsync_space, collection: *const c_char, before: *const c_char, after: *const c_char, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
     /// List the files that an erasure has removed from the space, and that its working copies on this machine still have. The node knows each path that was pushed or pulled through it.
     pub fn meshsync_workcopy_erased_files(space: *mut meshsync_space, callback: meshsync_workcopy_file_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Free a report and those that follow it. NULL is a no-op. Any.
