@@ -198,6 +198,7 @@ TESTS := \
     tests/unit/storage/test_log.c \
     tests/unit/storage/test_log_model.c \
     tests/unit/storage/test_patience.c \
+    tests/unit/confined/test_confined.c \
     tests/unit/folder/test_folder_guard.c \
     tests/unit/folder/test_folder_lifecycle.c \
     tests/unit/folder/test_folder_model.c \

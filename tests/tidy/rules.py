@@ -37,6 +37,8 @@ MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_form
                       "table/row_batch.h", "table/column_event.h", "table/column_traits.h",
                       "table/load_base.h", "table/retype.h", "folder/folder.h", "node/git_run.h",
                       "table/late_ttl.h")
+# So does the Python extension.
+PYTHON_UTILITIES = ("confined/confined.h", "folder/names.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own. The
 # folders are listed from the bottom up, and none may call a function of a later one.
@@ -110,7 +112,8 @@ MAY_INCLUDE = {
                 "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "archive", "files"),
     "storage": (*STATE, "system", "fs", "node", "api", "access", "archive", "courier", "files",
                 "cold", "bucket/bucket.h", "content/content.h", "content_store", "net/net.h"),
-    "folder": ("content_store/deleted.h",
+    "confined": ("base", "fs"),
+    "folder": ("content_store/deleted.h", "confined",
                *STATE, "system", "node", "ipc", "api", "content/content.h", "store/resident.h",
                "content_store/content_store.h", "files/files.h", "files/ignore.h", "fs",
                "log/compact_collections.h", "state/erasure_list.h",
@@ -120,7 +123,7 @@ MAY_INCLUDE = {
                "folder/secrets.h"),
     "workcopy": ("storage", "bucket/bucket.h", "archive/working_files.h",
                  *STATE, "system", "fs", "net/address.h", "node", "api", "content/content.h",
-                 "net/net.h", "folder/names.h", "folder/secrets.h",
+                 "net/net.h", "folder/names.h", "folder/secrets.h", "confined",
                  "content_store/content_store.h", "files", "state/erasure_list.h"),
     # Tables are built on the public API. Only their catalog reads the state directly.
     "table": (*STATE, "leaf", "state", "store/commit_count.h", "undo/rows.h", "system", "node",
@@ -283,14 +286,12 @@ FILE_CALL_EXCEPTIONS = {
     "lib/directories/workcopy/project.c":
         (("renameat",), "a record follows its path, again after a crash"),
     "lib/directories/workcopy/differences.c": (("renameat",), "arranges temporary copies"),
-    "lib/directories/workcopy/confined.c":
-        (("renameat", "renameat2", "syncfs"),
-         "the path-safe operations of a pull"),
+    "lib/directories/confined/confined.c":
+        (("linkat", "renameat", "renameat2", "syncfs"), "installs the user's files"),
     "lib/directories/folder/work.c":
         (("renameat", "syncfs"), "moves old files out of a synced folder"),
     "lib/directories/folder/disk.c":
-        (("linkat", "renameat", "renameat2", "syncfs"),
-         "the path-safe operations of a synced folder"),
+        (("linkat", "syncfs"), "a synced folder holds lingering files, and syncs whole batches"),
 }
 # Like Jansson and PCRE2, the code outside the core library takes its memory from the C library.
 OUTSIDE_MAY_CALL = ("malloc", "calloc", "realloc", "free", "strdup", "strndup")

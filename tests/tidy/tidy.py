@@ -64,6 +64,7 @@ def public_api_only(source, paths):
         return
     for number, _, header in source.includes() if source.is_c else ():
         shared = source.path.startswith("programs/meshnode/") and header in rules.MESHNODE_UTILITIES
+        shared |= source.path.startswith("bindings/python/") and header in rules.PYTHON_UTILITIES
         if is_internal(header, paths) and not shared and not may_include("reader", header):
             yield number, f"{header} is internal to the library: use the public API"
 

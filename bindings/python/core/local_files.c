@@ -2,23 +2,82 @@
 /* Reads, writes and syncs local files, such as the encrypted temporary files of spool.h. */
 #include "core.h"
 
+#include <errno.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <meshsync/encryption.h>
 #include <meshsync/spool.h>
 
-/* syncfs(fd): the system call, which the os module lacks. */
-static PyObject *local_syncfs(PyObject *module, PyObject *args)
+#include "confined/confined.h"
+#include "folder/names.h"
+
+struct local_tree {
+    int root;
+    const char *temporary;
+    struct msy_confined at;
+};
+
+static int local_put(struct local_tree *tree, const char *path, uint32_t mode, meshsync_bytes data)
 {
-    int fd = -1;
+    struct msy_confined *at = &tree->at;
+    if (S_ISDIR(mode)) {
+        return msy_confined_enter(at, tree->root, path, strlen(path), true);
+    }
+    int failure = msy_confined_seek(at, tree->root, path, true);
+    at->is_dirty |= failure == 0;
+    if (failure != 0 || mode == 0) {
+        return failure;
+    }
+    failure =
+        msy_confined_stage(at->fd, tree->temporary, mode, data, at->sync != MSY_CONFINED_SYNC_ALL);
+    failure = failure == 0 ? msy_confined_put(at, at->fd, tree->temporary, MSY_CONFINED_REPLACE)
+                           : failure;
+    if (failure != 0) {
+        (void)unlinkat(at->fd, tree->temporary, 0);
+    }
+    return failure;
+}
+
+/* write_tree(root fd, entries, temporary name, syncs all, is new) -> (errno, path of the failure).
+ * An entry is (path, mode, bytes). With the mode 0, the iterator itself then writes the file. */
+static PyObject *local_write_tree(PyObject *module, PyObject *args)
+{
+    struct local_tree tree = {.at.crosses_mounts = true};
+    PyObject *entries = NULL, *entry = NULL;
+    const char *path = "", *data = NULL;
+    int syncs_all = 0, is_new = 0, failure = 0;
+    unsigned mode = 0;
+    Py_ssize_t len = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "i", &fd)) {
+    if (!PyArg_ParseTuple(args, "iOspp", &tree.root, &entries, &tree.temporary, &syncs_all,
+                          &is_new)) {
         return NULL;
     }
+    tree.at.sync = syncs_all ? MSY_CONFINED_SYNC_ALL : MSY_CONFINED_SYNC_DIRECTORIES;
+    tree.at.may_create = is_new ? NULL : msy_file_path_is_safe;
+    while (failure == 0 && (entry = PyIter_Next(entries)) != NULL &&
+           PyArg_ParseTuple(entry, "yIy#", &path, &mode, &data, &len)) {
+        PyThreadState *state = PyEval_SaveThread();
+        failure = local_put(&tree, path, mode, msy_bytes(data, (size_t)len));
+        PyEval_RestoreThread(state);
+        if (failure == 0) {
+            Py_CLEAR(entry);
+        }
+    }
     PyThreadState *state = PyEval_SaveThread();
-    const int failed = syncfs(fd);
+    const int unsynced = msy_confined_end(&tree.at);
     PyEval_RestoreThread(state);
-    return failed != 0 ? PyErr_SetFromErrno(PyExc_OSError) : Py_NewRef(Py_None);
+    if (failure == EINVAL && !is_new && !msy_file_path_is_safe(path)) {
+        (void)core_raise_message(MESHSYNC_E_INVALID,
+                                 "the name .meshsync is reserved for synced folders: exclude it, "
+                                 "or save to a new directory");
+    }
+    PyObject *result = PyErr_Occurred() ? NULL
+                                        : Py_BuildValue("iy", failure != 0 ? failure : unsynced,
+                                                        failure != 0 ? path : "");
+    Py_XDECREF(entry);
+    return result;
 }
 
 /* is_plain(folder): true if it holds a node that is not encrypted. */
@@ -93,7 +152,7 @@ static PyMethodDef local_files_methods[] = {
     {"local_read", local_read, METH_VARARGS, NULL},
     {"spool_read", spool_read, METH_VARARGS, NULL},
     {"spool_write", spool_write, METH_VARARGS, NULL},
-    {"syncfs", local_syncfs, METH_VARARGS, NULL},
+    {"write_tree", local_write_tree, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 

@@ -64,17 +64,6 @@ def _locked(directory: str) -> Iterator[None]:
             fcntl.flock(fd, fcntl.LOCK_UN)  # A forked child may still have the descriptor.
 
 
-@contextlib.contextmanager
-def _replacing(path: str) -> Iterator[str]:
-    temporary = os.path.join(os.path.dirname(path), f".meshsync-{secrets.token_hex(8)}.tmp")
-    try:
-        yield temporary
-        os.replace(temporary, path)
-    finally:
-        with contextlib.suppress(FileNotFoundError):
-            os.remove(temporary)
-
-
 def report_broken(tree: Tree) -> None:
     """Warn of the links that were left out, or raise if nothing else was selected."""
     if tree.broken:
@@ -110,49 +99,44 @@ def _directories(files: dict[str, File]) -> list[str]:
     return sorted(found)
 
 
-def _write_file(space: SpaceBase, file: File, read: Read, path: str, meter: Meter,
-                flags: int) -> None:
-    if file.content is not None:
-        _core.content_save(space, file.content._data, os.fsencode(path), meter.options(flags))
-        return
-    if os.path.lexists(path) and not stat.S_ISREG(os.lstat(path).st_mode):
-        raise Invalid(f"{path} is not a regular file: choose another path")
-    mode = 0o444 if flags & LINK else 0o666
-    with (_replacing(path) as temporary,
-          open(temporary, "xb", opener=lambda name, how: os.open(name, how, mode)) as out):
-        out.write(read(file))
-        out.flush()
-        if not flags & NO_SYNC:
-            os.fsync(out.fileno())
+def _write(root: str, entries: Iterator[tuple[bytes, int, bytes]], flags: int = 0) -> None:
+    is_new = not os.path.isdir(root)  # Otherwise it may be a synced folder.
+    os.makedirs(root, exist_ok=True)
+    with _opened(root) as fd:
+        failure, name = _core.write_tree(fd, entries, f".meshsync-{secrets.token_hex(8)}.tmp",
+                                         bool(flags & NO_SYNC), is_new)
+    path = os.path.join(root, os.fsdecode(name))
+    if failure == errno.ENOTDIR and os.path.islink(path):
+        raise Invalid(f"{path} is a symbolic link: remove it, or save that directory separately")
+    if failure:
+        raise OSError(failure, os.strerror(failure), path)
 
 
 def write_tree(space: SpaceBase, tree: Tree, read: Read, root: str, meter: Meter,
                flags: int = 0) -> None:
     """Durably write a tree. Each file appears atomically."""
-    files, links = tree.files, tree.texts
-    directories = [os.path.join(root, name) for name in _directories(files)]
-    os.makedirs(root, exist_ok=True)
-    for directory in directories:
-        if os.path.islink(directory):
-            raise Invalid(f"{directory} is a symbolic link: remove it, or save that directory "
-                          "separately")
-        os.makedirs(directory, exist_ok=True)
+    files, links, directories = tree.files, tree.texts, _directories(tree.files)
     flags |= NO_SYNC if len(files) > _FSYNCS_MAX else 0
     regular = [name for name, file in files.items() if file.kind == "file" and name not in links]
     meter.expect(sum(files[name].size for name in regular), len(regular))
-    for name in regular if flags & LINK or len(regular) == 1 else prefetched(
-            space, regular, lambda name: files[name].content):
-        _write_file(space, files[name], read, os.path.join(root, name), meter, flags)
-        meter.advance(files[name].size)
-    for name, target in links.items():
-        with _replacing(os.path.join(root, name)) as temporary:
-            os.symlink(target, temporary)
-    for directory in [root] if flags & NO_SYNC else [root, *directories]:
-        if flags & NO_SYNC:
-            with _opened(directory) as fd:
-                _core.syncfs(fd)
-        else:
-            sync_directory(directory)
+
+    def entries() -> Iterator[tuple[bytes, int, bytes]]:
+        yield from ((os.fsencode(name), stat.S_IFDIR, b"") for name in directories)
+        for name in regular if flags & LINK or len(regular) == 1 else prefetched(
+                space, regular, lambda name: files[name].content):
+            file, path = files[name], f"{root}/{name}"
+            if file.content is not None:
+                yield os.fsencode(name), 0, b""
+                _core.content_save(space, file.content._data, os.fsencode(path),
+                                   meter.options(flags))
+            elif os.path.lexists(path) and not stat.S_ISREG(os.lstat(path).st_mode):
+                raise Invalid(f"{path} is not a regular file: choose another path")
+            else:
+                yield os.fsencode(name), 0o444 if flags & LINK else 0o666, read(file)
+            meter.advance(file.size)
+        for name, target in links.items():
+            yield os.fsencode(name), stat.S_IFLNK, os.fsencode(target)
+    _write(root, entries(), flags)
 
 
 def _is_intact(space: SpaceBase, tree: Tree, read: Read, root: str) -> bool:
@@ -192,12 +176,7 @@ def _sources(table: str, tree: Tree) -> bytes:
 def _record_sources(parent: str, name: str, sources: bytes) -> None:
     if sources:
         store = os.path.dirname(parent)
-        os.makedirs(f"{store}/sources", exist_ok=True)
-        with _replacing(f"{store}/sources/{name}") as temporary, open(temporary, "xb") as file:
-            file.write(sources)
-            file.flush()
-            os.fsync(file.fileno())
-        sync_directory(f"{store}/sources")
+        _write(f"{store}/sources", iter([(os.fsencode(name), 0o666, sources)]))
         sync_directory(store)
 
 

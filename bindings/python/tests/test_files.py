@@ -265,6 +265,19 @@ def test_stored_names_cannot_leave_the_target(space, tmp_path):
     assert not (tmp_path / "target").exists()
 
 
+def test_save_enters_no_link_and_no_state_of_a_folder(space, tmp_path):
+    space.table("t").update({"d/a": b"1", ".meshsync/id": b"2"})
+    files, target = space.files("t"), make(tmp_path / "target", {".meshsync/id": b"own"})
+    (tmp_path / "outside").mkdir()
+    (target / "d").symlink_to("../outside")
+    for excluded, message in (("d", "reserved"), (".meshsync", "target/d is a symbolic link")):
+        with pytest.raises(ms.Invalid, match=message):
+            files.save("", target, exclude=excluded)
+    assert (target / ".meshsync/id").read_bytes() == b"own" and not os.listdir(tmp_path / "outside")
+    files.save("", tmp_path / "new")
+    assert (tmp_path / "new/.meshsync/id").read_bytes() == b"2"
+
+
 def test_files_are_fetched_only_when_asked_for(lazy):
     here, there = lazy
     files, store = there.files("t"), there.contents

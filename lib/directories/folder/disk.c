@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* File system calls that stay inside a folder, with fallbacks for older kernels and for file
- * systems that lack atomic exchange. */
+/* Maps the paths of a folder to its directories, reads them, and learns how they treat names. */
 #include "folder/disk.h"
 
 #include <errno.h>
@@ -10,7 +9,6 @@
 #include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/statvfs.h>
-#include <sys/syscall.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -19,22 +17,16 @@
 #include "folder/work.h"
 #include "fs/fs.h"
 #include "fs/identity.h"
-#include "fs/kernel.h"
 #include "secure/crypto.h"
 #include "system/clock.h"
 #include "system/file_writers.h"
 
 enum {
-    /* The kernel's values, which the headers of older systems lack. */
-    DISK_RESOLVE_NO_XDEV = 1,
-    DISK_RESOLVE_NO_SYMLINKS = 4,
-    DISK_RESOLVE_BENEATH = 8,
-    DISK_CASEFOLD_FLAG = 0x40000000,
-
-    DISK_LISTING_NAMES = 1 << 20, /* Further names are found by reading the directory again. */
-    DISK_BULK_LOOKUPS = 256,      /* Fewer are not worth keeping directories open. */
-    DISK_TICK_MS = 20,            /* Twice the longest tick of the kernel's file clock. */
-    DISK_COARSE_TICK_MS = 2020    /* FAT stores even seconds. */
+    DISK_CASEFOLD_FLAG = 0x40000000, /* The headers of older systems lack it. */
+    DISK_LISTING_NAMES = 1 << 20,    /* Further names are found by reading the directory again. */
+    DISK_BULK_LOOKUPS = 256,         /* Fewer are not worth keeping directories open. */
+    DISK_TICK_MS = 20,               /* Twice the longest tick of the kernel's file clock. */
+    DISK_COARSE_TICK_MS = 2020       /* FAT stores even seconds. */
 };
 
 static int disk_errno(void)
@@ -68,119 +60,50 @@ bool msy_disk_is_absent(int errno_value)
 
 /* ---- Resolving paths ---- */
 
-static void disk_close(const struct msy_disk *disk, int fd)
+void msy_disk_close_parents(struct msy_disk *disk)
 {
-    const struct msy_disk_parent *kept = disk->parents;
-    if (fd >= 0 && fd != disk->root &&
-        (!disk->has_marker_file || (fd != disk->work && fd != disk->temporary)) &&
-        (kept[0].len == 0 || fd != kept[0].fd) && (kept[1].len == 0 || fd != kept[1].fd)) {
-        msy_fs_close(fd);
-    }
+    (void)msy_confined_end(&disk->cursors[0]); /* They sync nothing. */
+    (void)msy_confined_end(&disk->cursors[1]);
 }
 
-/* Replaces *fd with one of its subdirectories, or with -1 on failure. */
-static int disk_descend(const struct msy_disk *disk, int *fd, const char *name, bool creates)
+/* Begins an operation, which may use both cursors. Returns the one that suits the path. */
+static struct msy_confined *disk_cursor(struct msy_disk *disk, const char *path)
 {
-    const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
-    struct stat found = {0};
-    int next = openat(*fd, name, flags);
-    if (next < 0 && errno == ENOENT && creates &&
-        (mkdirat(*fd, name, 0777) == 0 || errno == EEXIST)) {
-        next = openat(*fd, name, flags);
+    const uint64_t now_ms = ++disk->lookups < DISK_BULK_LOOKUPS ? 0 : msy_clock_mono_ms();
+    if (now_ms == 0 || now_ms != disk->opened_ms) {
+        msy_disk_close_parents(disk);
     }
-    int result = next < 0 ? disk_errno() : disk_result(fstat(next, &found));
-    if (result == 0 && found.st_dev != disk->device && !disk->is_in_work) {
-        result = EXDEV;
-    }
-    disk_close(disk, *fd);
-    disk_close(disk, result == 0 ? -1 : next);
-    *fd = result == 0 ? next : -1;
-    return result;
+    disk->opened_ms = now_ms;
+    return &disk->cursors[strncmp(path, MSY_FOLDER_META "/", sizeof MSY_FOLDER_META) == 0];
 }
 
-/* Opens the directory whose path is the first `len` bytes. Close it with disk_close(). */
+/* Opens the directory whose path is the first `len` bytes. The disk owns *fd. */
 static int disk_directory(struct msy_disk *disk, const char *path, size_t len, bool creates,
                           int *fd)
 {
+    struct msy_confined *at = &disk->cursors[0];
     int base = disk->root;
-    disk->is_in_work = len > 0 && msy_work_has(disk, path);
-    if (disk->is_in_work) {
-        const size_t skipped = len < sizeof MSY_FOLDER_META ? len : sizeof MSY_FOLDER_META;
-        const int result = msy_work_base(disk, path, creates, &base);
-        if (result != 0) {
-            *fd = -1;
-            return result;
-        }
+    int result = msy_confined_end(at);
+    if (len > 0 && msy_work_has(disk, path)) {
+        const size_t skipped = strnlen(path, sizeof MSY_FOLDER_META);
+        result = msy_work_base(disk, path, creates, &base);
         path += skipped;
-        len -= skipped;
+        len -= len < skipped ? len : skipped;
     }
-    *fd = base;
-    if (len == 0 || len >= sizeof disk->scratch) {
-        return len == 0 ? 0 : ENAMETOOLONG;
-    }
-    memcpy(disk->scratch, path, len);
-    disk->scratch[len] = 0;
-    if (!disk->lacks_openat2) {
-        const uint64_t how[3] = {O_PATH | O_DIRECTORY | O_CLOEXEC, 0,
-                                 DISK_RESOLVE_BENEATH | DISK_RESOLVE_NO_SYMLINKS |
-                                     DISK_RESOLVE_NO_XDEV};
-        *fd = (int)syscall(MSY_SYS_OPENAT2, base, disk->scratch, how, sizeof how);
-        const int result = disk_result(*fd);
-        disk->lacks_openat2 = result == ENOSYS || result == EPERM;
-        if (!disk->lacks_openat2 && (result != ENOENT || !creates)) {
-            return result;
-        }
-        *fd = base;
-    }
-    int result = 0;
-    for (size_t at = 0; at < len && result == 0; at += strlen(disk->scratch + at) + 1) {
-        disk->scratch[at + strcspn(disk->scratch + at, "/")] = 0;
-        result = disk_descend(disk, fd, disk->scratch + at, creates);
-    }
+    result = result == 0 ? msy_confined_enter(at, base, path, len, creates) : result;
+    *fd = at->fd;
     return result;
 }
 
-static void disk_close_parent(struct msy_disk_parent *parent)
+static int disk_seek(struct msy_disk *disk, struct msy_confined *at, const char *path, bool creates)
 {
-    if (parent->len > 0) {
-        (void)close(parent->fd);
+    int base = disk->root;
+    if (!msy_work_has(disk, path) || strcmp(path, MSY_FOLDER_META) == 0) {
+        return msy_confined_seek(at, base, path, creates);
     }
-    parent->len = 0;
-}
-
-void msy_disk_close_parents(struct msy_disk *disk)
-{
-    disk_close_parent(&disk->parents[0]);
-    disk_close_parent(&disk->parents[1]);
-}
-
-/* The descriptor outlasts one further call. */
-static int disk_parent(struct msy_disk *disk, const char *path, bool creates, int *fd)
-{
-    const size_t len = (size_t)(msy_file_name(path) - path);
-    if (++disk->lookups < DISK_BULK_LOOKUPS || len <= 1 || len > sizeof disk->parents[0].path ||
-        (msy_work_has(disk, path) &&
-         (len == sizeof MSY_FOLDER_META ||
-          (disk->is_split && strncmp(path, MSY_FOLDER_OLD "/", len) == 0)))) {
-        return disk_directory(disk, path, len - (len > 0), creates, fd);
-    }
-    const uint64_t now_ms = msy_clock_mono_ms();
-    for (unsigned i = 0; i < 2; i++) {
-        const struct msy_disk_parent *kept = &disk->parents[i];
-        if (kept->len == len && kept->opened_ms == now_ms && memcmp(kept->path, path, len) == 0) {
-            disk->latest = i;
-            *fd = kept->fd;
-            return 0;
-        }
-    }
-    struct msy_disk_parent *parent = &disk->parents[disk->latest ^= 1];
-    disk_close_parent(parent);
-    const int result = disk_directory(disk, path, len - 1, creates, fd);
-    if (result == 0) {
-        *parent = (struct msy_disk_parent){.opened_ms = now_ms, .len = len, .fd = *fd};
-        memcpy(parent->path, path, len);
-    }
-    return result;
+    const int result = msy_work_base(disk, path, creates, &base);
+    return result == 0 ? msy_confined_seek(at, base, path + sizeof MSY_FOLDER_META, creates)
+                       : result;
 }
 
 int msy_disk_attach(struct msy_disk *disk, const char *directory)
@@ -225,20 +148,16 @@ static bool disk_is_users(const char *path)
 
 static int disk_open(struct msy_disk *disk, const char *path, int flags, uint32_t mode, int *fd)
 {
-    int parent = -1;
-    int result =
-        disk_parent(disk, path, (flags & O_CREAT) != 0 && msy_work_has(disk, path), &parent);
-    *fd = -1;
-    if (result == 0) {
-        /* The file may have been replaced by a pipe, on which opening would block. */
-        *fd = flags == O_RDONLY && disk_is_users(path)
-                  ? msy_fs_open_user(parent, msy_file_name(path), O_RDONLY | O_NOFOLLOW)
-                  : openat(parent, msy_file_name(path),
-                           flags | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, mode);
-        result = disk_result(*fd);
-    }
-    disk_close(disk, parent);
-    return result;
+    struct msy_confined *at = disk_cursor(disk, path);
+    const int result =
+        disk_seek(disk, at, path, (flags & O_CREAT) != 0 && msy_work_has(disk, path));
+    /* The file may have been replaced by a pipe, on which opening would block. */
+    *fd = result != 0 ? -1
+          : flags == O_RDONLY && disk_is_users(path)
+              ? msy_fs_open_user(at->fd, at->name, O_RDONLY | O_NOFOLLOW)
+              : openat(at->fd, at->name, flags | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC,
+                       mode);
+    return result == 0 ? disk_result(*fd) : result;
 }
 
 int msy_disk_open(struct msy_disk *disk, const char *path, int flags, int *fd)
@@ -255,9 +174,9 @@ int msy_disk_create(struct msy_disk *disk, const char *path, uint32_t mode, int 
     return disk_open(disk, path, O_WRONLY | O_CREAT | O_EXCL, mode, fd);
 }
 
-static int disk_list_at(int directory, DIR **listing)
+static int disk_list_at(int directory, const char *path, DIR **listing)
 {
-    const int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const int fd = openat(directory, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     *listing = fd >= 0 ? fdopendir(fd) : NULL;
     const int result = *listing != NULL ? 0 : disk_errno();
     if (result != 0 && fd >= 0) {
@@ -271,12 +190,11 @@ int msy_disk_list(struct msy_disk *disk, const char *path, DIR **listing)
     int fd = -1;
     int flags[2] = {0, 0};
     int result = disk_directory(disk, path, strlen(path), false, &fd);
-    if (result != 0 && msy_outside_find(disk, path) == MSY_OUTSIDE_YES) {
-        fd = openat(disk->root, path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-        result = disk_result(fd);
+    if (result == 0) {
+        result = disk_list_at(fd, ".", listing);
+    } else if (msy_outside_find(disk, path) == MSY_OUTSIDE_YES) {
+        result = disk_list_at(disk->root, path, listing);
     }
-    result = result == 0 ? disk_list_at(fd, listing) : result;
-    disk_close(disk, fd);
     /* On ext4 and f2fs, a single directory can fold case. */
     if (result == 0 && *listing != NULL && ioctl(dirfd(*listing), FS_IOC_GETFLAGS, flags) == 0) {
         disk->folds |= (flags[0] & DISK_CASEFOLD_FLAG) != 0;
@@ -322,17 +240,16 @@ int msy_disk_stat_at(int fd, const char *name, struct msy_disk_stamp *stamp)
 
 int msy_disk_stat(struct msy_disk *disk, const char *path, struct msy_disk_stamp *stamp)
 {
-    int parent = -1;
-    int result = disk_parent(disk, path, false, &parent);
+    struct msy_confined *at = disk_cursor(disk, path);
+    int result = disk_seek(disk, at, path, false);
     *stamp = (struct msy_disk_stamp){0};
-    result = result == 0 ? msy_disk_stat_at(parent, msy_file_name(path), stamp) : result;
-    disk_close(disk, parent);
+    result = result == 0 ? msy_disk_stat_at(at->fd, at->name, stamp) : result;
     const enum msy_outside outside =
         result != 0 || S_ISLNK(stamp->mode) ? msy_outside_find(disk, path) : MSY_OUTSIDE_NO;
     if (outside == MSY_OUTSIDE_YES) {
         const int fd = openat(disk->root, path, O_PATH | O_CLOEXEC);
         result = fd >= 0 ? msy_disk_stat_at(fd, "", stamp) : disk_errno();
-        disk_close(disk, fd);
+        msy_fs_close(fd);
     }
     /* A target may be on a disk that is away, so it does not count as deleted. */
     return outside == MSY_OUTSIDE_BROKEN ? ENOLINK : result;
@@ -355,7 +272,7 @@ bool msy_disk_is_open(struct msy_disk *disk, const char *path, bool guess)
     int fd = -1;
     const bool is_open =
         msy_disk_open(disk, path, O_RDONLY, &fd) == 0 ? msy_file_has_writers(fd, guess) : guess;
-    disk_close(disk, fd);
+    msy_fs_close(fd);
     return is_open;
 }
 
@@ -365,7 +282,7 @@ int msy_disk_read(struct msy_disk *disk, const char *path, char *out, size_t siz
     int result = msy_disk_open(disk, path, O_RDONLY, &fd);
     *len = 0;
     result = result == 0 ? msy_fs_read(fd, out, size, len) : result;
-    disk_close(disk, fd);
+    msy_fs_close(fd);
     return result;
 }
 
@@ -381,15 +298,11 @@ int msy_disk_read_marker(struct msy_disk *disk, char *out, size_t size)
 
 int msy_disk_read_link(struct msy_disk *disk, const char *path, char *out, size_t size, size_t *len)
 {
-    int parent = -1;
-    int result = disk_parent(disk, path, false, &parent);
-    if (result == 0) {
-        const ssize_t got = readlinkat(parent, msy_file_name(path), out, size);
-        result = disk_result(got);
-        *len = got > 0 ? (size_t)got : 0;
-    }
-    disk_close(disk, parent);
-    return result;
+    struct msy_confined *at = disk_cursor(disk, path);
+    const int result = disk_seek(disk, at, path, false);
+    const ssize_t got = result == 0 ? readlinkat(at->fd, at->name, out, size) : 0;
+    *len = got > 0 ? (size_t)got : 0;
+    return result == 0 ? disk_result(got) : result;
 }
 
 /* ---- File systems that fold or alter names ---- */
@@ -414,7 +327,7 @@ static int disk_find_name(struct msy_disk *disk, int fd, struct msy_disk_listing
     DIR *listing = NULL;
     const char *entry = NULL;
     bool is_found = false;
-    int result = disk_list_at(fd, &listing);
+    int result = disk_list_at(fd, ".", &listing);
     cache->count = 0;
     if (listing == NULL) {
         return result;
@@ -464,17 +377,16 @@ static int disk_spell_name(struct msy_disk *disk, int fd, size_t depth,
 int msy_disk_spell(struct msy_disk *disk, const char *path, char *out)
 {
     char name[MSY_FILE_NAME_BYTES + 1];
-    int fd = disk->root;
-    int result = 0;
+    struct msy_confined *at = &disk->cursors[0];
+    int result = msy_confined_end(at);
     size_t used = 0;
-    disk->is_in_work = false;
     out[0] = 0;
     for (size_t depth = 0; *path != 0; depth++) {
         const size_t len = strcspn(path, "/");
         const bool has_more = path[len] == '/';
         (void)snprintf(name, sizeof name, "%.*s", (int)len, path);
-        result = result == 0 ? disk_spell_name(disk, fd, depth, name) : result;
-        result = result == 0 && has_more ? disk_descend(disk, &fd, name, false) : result;
+        result = result == 0 ? msy_confined_seek(at, disk->root, out, false) : result;
+        result = result == 0 ? disk_spell_name(disk, at->fd, depth, name) : result;
         used += (size_t)snprintf(out + used, MESHSYNC_FILE_PATH_BYTES_MAX - used, "%s%s", name,
                                  has_more ? "/" : "");
         if (len >= sizeof name || used >= MESHSYNC_FILE_PATH_BYTES_MAX) {
@@ -483,7 +395,6 @@ int msy_disk_spell(struct msy_disk *disk, const char *path, char *out)
         }
         path += len + has_more;
     }
-    disk_close(disk, fd);
     return msy_disk_is_absent(result) ? 0 : result;
 }
 
@@ -527,7 +438,7 @@ static void disk_protect(struct msy_disk *disk, const char *path)
             (void)fchmod(fd, found.st_mode & 07700);
         }
     }
-    disk_close(disk, fd);
+    msy_fs_close(fd);
 }
 
 void msy_disk_protect(struct msy_disk *disk)
@@ -545,11 +456,11 @@ int msy_disk_prepare(struct msy_disk *disk)
     disk->is_remote = msy_fs_is_remote(disk->root);
     result =
         result == 0 || result == EEXIST ? msy_disk_make_directory(disk, MSY_FOLDER_OLD) : result;
-    result = result == 0 ? disk_parent(disk, MSY_FOLDER_NEW "/", true, &fd) : result;
+    result = result == 0 ? msy_disk_make_directory(disk, MSY_FOLDER_NEW) : result;
     msy_disk_protect(disk);
-    result = result == 0 ? disk_probe(disk, fd) : result;
-    disk_close(disk, fd);
-    return result;
+    result = result == 0 ? disk_directory(disk, MSY_FOLDER_NEW, strlen(MSY_FOLDER_NEW), false, &fd)
+                         : result;
+    return result == 0 ? disk_probe(disk, fd) : result;
 }
 
 /* ---- Writing ---- */
@@ -560,76 +471,47 @@ int msy_disk_write(struct msy_disk *disk, const char *path, const char *text)
     int result = msy_disk_open(disk, path, O_WRONLY | O_CREAT | O_TRUNC, &fd);
     result = result == 0 ? msy_fs_write(fd, msy_key_name(text)) : result;
     result = result == 0 ? msy_fs_sync(fd) : result;
-    disk_close(disk, fd);
+    msy_fs_close(fd);
     return result == 0 ? msy_disk_sync_parents(disk, path) : result;
 }
 
 int msy_disk_make_link(struct msy_disk *disk, const char *path, const char *target)
 {
-    int parent = -1;
-    int result = disk_parent(disk, path, msy_work_has(disk, path), &parent);
-    result = result == 0 ? disk_result(symlinkat(target, parent, msy_file_name(path))) : result;
-    disk_close(disk, parent);
-    return result;
+    struct msy_confined *at = disk_cursor(disk, path);
+    const int result = disk_seek(disk, at, path, msy_work_has(disk, path));
+    return result == 0 ? msy_confined_stage(at->fd, at->name, S_IFLNK, msy_key_name(target), false)
+                       : result;
 }
 
 int msy_disk_make_directory(struct msy_disk *disk, const char *path)
 {
     int fd = -1;
-    const int result = disk_directory(disk, path, strlen(path), true, &fd);
-    disk_close(disk, fd);
-    return result;
+    return disk_directory(disk, path, strlen(path), true, &fd);
 }
 
 int msy_disk_make_private_directory(struct msy_disk *disk, const char *path)
 {
-    int parent = -1;
-    int result = disk_parent(disk, path, true, &parent);
-    result = result == 0 ? disk_result(mkdirat(parent, msy_file_name(path), 0700)) : result;
-    disk_close(disk, parent);
-    return result;
+    struct msy_confined *at = disk_cursor(disk, path);
+    const int result = disk_seek(disk, at, path, true);
+    return result == 0 ? msy_confined_mkdir(at, 0700) : result;
 }
 
-/* Renames without RENAME_NOREPLACE. A hard link refuses an existing name just as atomically, but
- * only a file of .meshsync may be unlinked afterwards: a user could have replaced any other. */
-static int disk_rename_plain(int source, const char *from, int target, const char *to)
+static int disk_rename(struct msy_disk *disk, const char *from, const char *to,
+                       enum msy_confined_put how)
 {
-    struct msy_disk_stamp stamp;
-    const char *name = msy_file_name(from);
-    if (!msy_file_path_is_safe(from) && linkat(source, name, target, to, 0) == 0) {
-        return disk_result(unlinkat(source, name, 0));
-    }
-    const int result = msy_disk_stat_at(target, to, &stamp);
-    return result == ENOENT ? disk_result(renameat(source, name, target, to))
-           : result == 0    ? EEXIST
-                            : result;
-}
-
-static int disk_rename(struct msy_disk *disk, const char *from, const char *to, unsigned flags)
-{
-    int source = -1;
-    int target = -1;
-    int result = disk_parent(disk, from, false, &source);
-    result =
-        result == 0 ? disk_parent(disk, to, flags == MSY_FS_RENAME_NOREPLACE, &target) : result;
-    if (result == 0) {
-        result = disk_result(
-            syscall(SYS_renameat2, source, msy_file_name(from), target, msy_file_name(to), flags));
-        if (result == EINVAL || result == ENOSYS || result == EPERM || result == ENOTSUP) {
-            result = flags == MSY_FS_RENAME_NOREPLACE
-                         ? disk_rename_plain(source, from, target, msy_file_name(to))
-                         : ENOTSUP;
-        }
-    }
-    disk_close(disk, source);
-    disk_close(disk, target);
-    return result;
+    struct msy_confined *target = disk_cursor(disk, to);
+    struct msy_confined *source = &disk->cursors[target == disk->cursors];
+    int result = disk_seek(disk, source, from, false);
+    result = result == 0 ? disk_seek(disk, target, to, how != MSY_CONFINED_EXCHANGE) : result;
+    return result == 0 ? msy_confined_put(target, source->fd, source->name, how) : result;
 }
 
 int msy_disk_rename(struct msy_disk *disk, const char *from, const char *to)
 {
+    const enum msy_confined_put how =
+        msy_file_path_is_safe(from) ? MSY_CONFINED_ADD : MSY_CONFINED_ADD_PRIVATE;
     const int result = msy_work_recall(disk, from);
-    return result == 0 ? disk_rename(disk, from, to, MSY_FS_RENAME_NOREPLACE) : result;
+    return result == 0 ? disk_rename(disk, from, to, how) : result;
 }
 
 int msy_disk_move_directory(struct msy_disk *disk, const char *from, const char *to)
@@ -641,35 +523,25 @@ int msy_disk_move_directory(struct msy_disk *disk, const char *from, const char 
 
 int msy_disk_hard_link(struct msy_disk *disk, const char *from, const char *to)
 {
-    int source = -1;
-    int target = -1;
-    int result = disk_parent(disk, from, false, &source);
-    result = result == 0 ? disk_parent(disk, to, msy_work_has(disk, to), &target) : result;
-    if (result == 0) {
-        result =
-            msy_outside_find(disk, from) != MSY_OUTSIDE_NO
-                ? EXDEV
-                : disk_result(linkat(source, msy_file_name(from), target, msy_file_name(to), 0));
-    }
-    disk_close(disk, source);
-    disk_close(disk, target);
-    return result;
+    struct msy_confined *target = disk_cursor(disk, to);
+    struct msy_confined *source = &disk->cursors[target == disk->cursors];
+    int result = disk_seek(disk, source, from, false);
+    result = result == 0 ? disk_seek(disk, target, to, msy_work_has(disk, to)) : result;
+    result = result == 0 && msy_outside_find(disk, from) != MSY_OUTSIDE_NO ? EXDEV : result;
+    return result == 0 ? disk_result(linkat(source->fd, source->name, target->fd, target->name, 0))
+                       : result;
 }
 
 int msy_disk_exchange(struct msy_disk *disk, const char *a, const char *b)
 {
-    return disk_rename(disk, a, b, MSY_FS_RENAME_EXCHANGE);
+    return disk_rename(disk, a, b, MSY_CONFINED_EXCHANGE);
 }
 
 int msy_disk_remove(struct msy_disk *disk, const char *path, bool is_directory)
 {
-    int parent = -1;
-    int result = disk_parent(disk, path, false, &parent);
-    if (result == 0) {
-        result =
-            disk_result(unlinkat(parent, msy_file_name(path), is_directory ? AT_REMOVEDIR : 0));
-    }
-    disk_close(disk, parent);
+    struct msy_confined *at = disk_cursor(disk, path);
+    int result = disk_seek(disk, at, path, false);
+    result = result == 0 ? msy_confined_unlink(at, is_directory) : result;
     if (is_directory && result == 0) {
         msy_disk_close_parents(disk);
     }
@@ -710,7 +582,6 @@ int msy_disk_sync_parents(struct msy_disk *disk, const char *path)
         }
         result = disk_directory(disk, path, at, false, &parent);
         result = result == 0 ? msy_fs_sync_dir_at(parent, ".") : result;
-        disk_close(disk, parent);
     }
     return result == EACCES ? msy_disk_sync_all(disk) : msy_disk_is_absent(result) ? 0 : result;
 }
@@ -720,7 +591,7 @@ int msy_disk_sync_file(struct msy_disk *disk, const char *path)
     int fd = -1;
     int result = msy_disk_open(disk, path, O_RDONLY, &fd);
     result = result == 0 ? msy_fs_sync(fd) : msy_disk_sync_all(disk);
-    disk_close(disk, fd);
+    msy_fs_close(fd);
     return result;
 }
 

@@ -7,6 +7,7 @@
 #include <dirent.h>
 #include <sys/stat.h>
 
+#include "confined/confined.h"
 #include "folder/names.h"
 
 #define MSY_DISK_DEFAULT_ACL "system.posix_acl_default"
@@ -42,9 +43,7 @@ struct msy_disk {
     bool wants_marker_file; /* Decides the layout while .meshsync is missing. Stored. */
     bool is_sealed; /* The working directory is an encrypted node's, and gets no plaintext. */
     char work_path[MESHSYNC_FILE_PATH_BYTES_MAX];
-    bool is_in_work; /* The path that is being resolved. */
-    bool is_remote;  /* See msy_fs_is_remote(). */
-    bool lacks_openat2;
+    bool is_remote;    /* See msy_fs_is_remote(). */
     bool copies_links; /* Reading makes the exception of outside.h. */
     bool folds;        /* Different names can stand for one file. */
     bool alters;       /* A file can get a name other than the one it was created with. */
@@ -54,15 +53,10 @@ struct msy_disk {
         uint64_t *hashes;
         uint32_t count, cap;
     } listings[MSY_DISK_LISTINGS];
-    /* In bulk work, the last two parent directories stay open. Each serves for
+    /* One cursor for the user's paths, and one for .meshsync. In bulk work, a directory serves for
      * at most a millisecond, which a thread can also lose between opening and using it. */
-    struct msy_disk_parent {
-        uint64_t opened_ms;
-        size_t len; /* 0 if unused. */
-        int fd;
-        char path[256];
-    } parents[2];
-    unsigned latest;
+    struct msy_confined cursors[2];
+    uint64_t opened_ms;
     uint64_t lookups; /* Since the disk was attached. */
     char link_target[MESHSYNC_FILE_PATH_BYTES_MAX];
     char scratch[MESHSYNC_FILE_PATH_BYTES_MAX];

@@ -11,7 +11,7 @@
 #include "fs/tree.h"
 
 #define WORK_PART "new/part"
-enum { WORK_OPEN = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC, WORK_COPY_BYTES = 256 << 10 };
+enum { WORK_OPEN = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC };
 
 void msy_work_close(struct msy_disk *disk)
 {
@@ -106,49 +106,13 @@ int msy_work_base(struct msy_disk *disk, const char *path, bool creates, int *fd
     return result;
 }
 
-static size_t work_buffer_size(const struct stat *file)
-{
-    return file->st_size < WORK_COPY_BYTES ? (size_t)file->st_size + 1 : WORK_COPY_BYTES;
-}
-
-static int work_copy_bytes(int from, int to, const char *name, const struct stat *file, bool syncs,
-                           char *bytes)
-{
-    if (S_ISLNK(file->st_mode)) {
-        return readlinkat(from, name, bytes, work_buffer_size(file) - 1) >= 0 &&
-                       symlinkat(bytes, to, WORK_PART) == 0
-                   ? 0
-                   : errno;
-    }
-    const int source = msy_fs_open_user(from, name, O_RDONLY | O_NOFOLLOW);
-    const int flags = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC;
-    const int target = source >= 0 ? openat(to, WORK_PART, flags, file->st_mode & 0777) : -1;
-    int result = target >= 0 ? 0 : errno;
-    for (size_t got = work_buffer_size(file); result == 0 && got == work_buffer_size(file);) {
-        result = msy_fs_read(source, bytes, work_buffer_size(file), &got);
-        result = result == 0 ? msy_fs_write(target, msy_bytes(bytes, got)) : result;
-    }
-    result = result == 0 && syncs ? msy_fs_sync(target) : result;
-    msy_fs_close(source);
-    return target >= 0 && close(target) != 0 && result == 0 ? errno : result;
-}
-
 int msy_work_copy(struct msy_alloc *alloc, int from, int to, const char *path, bool syncs)
 {
     const char *name = path + sizeof MSY_FOLDER_META;
-    struct stat file;
     if (renameat(from, name, to, name) == 0) {
         return 0;
     }
-    if (fstatat(from, name, &file, AT_SYMLINK_NOFOLLOW) != 0) {
-        return errno;
-    }
-    const struct timespec times[] = {file.st_atim, file.st_mtim};
-    (void)unlinkat(to, WORK_PART, 0);
-    char *bytes = msy_new(alloc, work_buffer_size(&file));
-    int result = bytes != NULL ? work_copy_bytes(from, to, name, &file, syncs, bytes) : ENOMEM;
-    msy_free(alloc, bytes, work_buffer_size(&file));
-    (void)utimensat(to, WORK_PART, times, AT_SYMLINK_NOFOLLOW); /* Or else it is hashed again. */
+    int result = msy_confined_copy(alloc, from, name, to, WORK_PART, syncs);
     result = result == 0 && renameat(to, WORK_PART, to, name) != 0 ? errno : result;
     (void)unlinkat(to, WORK_PART, 0);
     return result == 0 && syncs ? msy_fs_sync_dir_at(to, "old") : result;

@@ -5,7 +5,6 @@
 #define MSY_WORKCOPY_UPDATE_H
 
 #include "files/user_cache.h"
-#include "workcopy/confined.h"
 #include "workcopy/manifest.h"
 #include "workcopy/merge.h"
 #include "workcopy/report.h"
@@ -13,6 +12,8 @@
 
 #define MSY_WC_NONE UINT32_MAX
 #define MSY_WC_STAGED "staged"
+/* The name of a file while it is copied into a path on another file system. */
+#define MSY_WC_COPY_NAME MSY_WC_WORK_NAME ".tmp"
 enum { MSY_WC_STAGED_NAME_BYTES = 34 };
 
 struct msy_wc_goal {

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "confined/confined.h"
+#include "folder/names.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "fs/tree.h"
@@ -15,12 +17,13 @@
 
 struct install {
     struct msy_wc_update *update;
-    struct msy_wc_confined at;
+    struct msy_confined at;
     struct msy_wc_step *step;
     struct msy_wc_sides sides;
     struct stat found; /* The current entry. */
     bool has_old;      /* INSTALL_OLD_NAME has its bytes. */
     int old_file;      /* Or else this, unless it is -1. */
+    char target[PATH_MAX];
 };
 
 static meshsync_status install_refuse(const struct install *install, const char *path,
@@ -55,6 +58,11 @@ static meshsync_status install_check(const struct install *install, int failure)
                                 call->shown, msy_wc_show(path[0] != '\0' ? path : ".", shown));
 }
 
+static int install_seek(struct install *install, const char *path, bool creates)
+{
+    return msy_confined_seek(&install->at, install->update->call->place.parent_fd, path, creates);
+}
+
 static int install_stat(struct install *install)
 {
     return fstatat(install->at.fd, install->at.name, &install->found, AT_SYMLINK_NOFOLLOW) == 0
@@ -66,13 +74,13 @@ static int install_stat(struct install *install)
 static meshsync_status install_compare(struct install *install, const struct msy_wc_entry *expected,
                                        bool *is_equal)
 {
-    struct msy_wc_confined *at = &install->at;
+    struct msy_confined *at = &install->at;
     struct msy_wc_entry now = {.kind = expected->kind};
     struct stat file;
     *is_equal = false;
     if (expected->kind == MSY_CONTENT_SYMLINK) {
-        const ssize_t len = readlinkat(at->fd, at->name, at->buffer, PATH_MAX);
-        msy_wc_entry_set_data(&now, msy_bytes(at->buffer, len > 0 ? (size_t)len : 0));
+        const ssize_t len = readlinkat(at->fd, at->name, install->target, PATH_MAX);
+        msy_wc_entry_set_data(&now, msy_bytes(install->target, len > 0 ? (size_t)len : 0));
     } else if (fstatat(at->fd, at->name, &file, 0) != 0 || !S_ISREG(file.st_mode) ||
                (uint64_t)file.st_size != expected->root.size) {
         return MESHSYNC_OK;
@@ -166,8 +174,8 @@ static meshsync_status install_check_free(struct install *install)
 
 static meshsync_status install_check_step(struct install *install)
 {
-    struct msy_wc_confined *at = &install->at;
-    const int failure = msy_wc_confined_seek(at, install->sides.path, false);
+    struct msy_confined *at = &install->at;
+    const int failure = install_seek(install, install->sides.path, false);
     /* A scanned file in place of a directory has its own step, which removes it. */
     if (failure == ENOENT || (failure == ENOTDIR && install_was_scanned(install, at->directory))) {
         return MESHSYNC_OK;
@@ -190,17 +198,15 @@ static meshsync_status install_check_step(struct install *install)
 static void install_hold_old(struct install *install)
 {
     const struct msy_wc_entry *local = install->sides.local;
-    const struct msy_wc_confined *at = &install->at;
+    const struct msy_confined *at = &install->at;
     const int staged_fd = install->update->staged_fd;
     if (!msy_wc_reuse_wants(install->update, local)) {
         return;
     }
     (void)unlinkat(staged_fd, INSTALL_OLD_NAME, 0);
     if (local->kind == MSY_CONTENT_SYMLINK) {
-        const int fd =
-            openat(staged_fd, INSTALL_OLD_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        install->has_old = fd >= 0 && msy_fs_write(fd, local->data) == 0;
-        msy_fs_close(fd);
+        install->has_old =
+            msy_confined_stage(staged_fd, INSTALL_OLD_NAME, 0600, local->data, false) == 0;
     } else if (S_ISREG(install->found.st_mode)) {
         install->has_old = linkat(at->fd, at->name, staged_fd, INSTALL_OLD_NAME, 0) == 0;
         install->old_file =
@@ -223,22 +229,47 @@ static void install_release_old(struct install *install, bool is_replaced)
     install->old_file = -1;
 }
 
+static int install_unlink(struct install *install, bool is_directory)
+{
+    const int failure = msy_confined_unlink(&install->at, is_directory);
+    return failure == ENOENT ? 0 : failure;
+}
+
 static meshsync_status install_remove(struct install *install)
 {
     const struct msy_wc_sides *sides = &install->sides;
     if (!msy_wc_has_bytes(sides->local) || msy_wc_has_bytes(sides->wanted)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status =
-        install_check(install, msy_wc_confined_seek(&install->at, sides->path, false));
+    meshsync_status status = install_check(install, install_seek(install, sides->path, false));
     status = status == MESHSYNC_OK ? install_recheck(install) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
     install_hold_old(install);
-    const int failure = msy_wc_confined_unlink(&install->at, 0);
+    const int failure = install_unlink(install, false);
     install_release_old(install, failure == 0);
     return install_check(install, failure);
+}
+
+/* The limit on descriptors bounds the depth. */
+static int install_remove_empty(void *user, int dir_fd, const char *name)
+{
+    const int fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    const int failure = fd >= 0 ? msy_fs_each(fd, ".", install_remove_empty, user) : errno;
+    msy_fs_close(fd);
+    return failure != 0 || unlinkat(dir_fd, name, AT_REMOVEDIR) == 0 ? failure : errno;
+}
+
+/* A file may always replace a tree of empty directories. A staged file is not private, because a
+ * repeated pull continues to write it. */
+static int install_put(struct msy_confined *at, int from_fd, const char *from, bool replaces)
+{
+    const int failure =
+        msy_confined_put(at, from_fd, from, replaces ? MSY_CONFINED_REPLACE : MSY_CONFINED_ADD);
+    return failure == EEXIST && install_remove_empty(NULL, at->fd, at->name) == 0
+               ? msy_confined_put(at, from_fd, from, MSY_CONFINED_ADD)
+               : failure;
 }
 
 /* Sets *failure if only the rename fails. */
@@ -262,7 +293,7 @@ static meshsync_status install_move(struct install *install, int from_fd, const 
         install_hold_old(install);
     }
     *failure = fstatat(from_fd, from, &staged, AT_SYMLINK_NOFOLLOW) == 0
-                   ? msy_wc_confined_put(&install->at, from_fd, from, replaces)
+                   ? install_put(&install->at, from_fd, from, replaces)
                    : errno;
     if (*failure == 0 && is_file && install_stat(install) == 0 &&
         install->found.st_ino == staged.st_ino &&
@@ -278,22 +309,27 @@ static meshsync_status install_move(struct install *install, int from_fd, const 
 static meshsync_status install_create(struct install *install)
 {
     struct msy_wc_update *update = install->update;
-    struct msy_wc_confined *at = &install->at;
+    struct msy_confined *at = &install->at;
     const struct msy_wc_entry *wanted = install->sides.wanted;
     char name[MSY_WC_STAGED_NAME_BYTES];
     update->call->progress.done_files++;
-    int failure = wanted != NULL ? msy_wc_confined_seek(at, wanted->path, true) : 0;
+    int failure = wanted != NULL ? install_seek(install, wanted->path, true) : 0;
     if (wanted == NULL || failure != 0) {
         return install_check(install, failure);
     }
     if (wanted->kind == MSY_CONTENT_DIRECTORY) {
-        return install_check(install, msy_wc_confined_mkdir(at));
+        failure = msy_confined_mkdir(at, 0777);
+        return install_check(install, failure == EEXIST ? 0 : failure);
     }
     msy_wc_staged_name(wanted, name);
     meshsync_status status = install_move(install, update->staged_fd, name, &failure);
     if (failure == EXDEV) {
-        failure = msy_wc_confined_bring(at, update->staged_fd, name);
-        status = failure == 0 ? install_move(install, at->fd, MSY_WC_COPY_NAME, &failure) : status;
+        failure = msy_confined_copy(update->call->alloc, update->staged_fd, name, at->fd,
+                                    MSY_WC_COPY_NAME, true);
+        if (failure == 0) {
+            (void)unlinkat(update->staged_fd, name, 0);
+            status = install_move(install, at->fd, MSY_WC_COPY_NAME, &failure);
+        }
         (void)unlinkat(at->fd, MSY_WC_COPY_NAME, 0);
     }
     return status == MESHSYNC_OK ? install_check(install, failure) : status;
@@ -317,8 +353,8 @@ static meshsync_status install_prune(struct install *install)
             msy_wc_is_selected(update->only, path)) {
             break;
         }
-        int failure = msy_wc_confined_seek(&install->at, path, false);
-        failure = failure == 0 ? msy_wc_confined_unlink(&install->at, AT_REMOVEDIR) : failure;
+        int failure = install_seek(install, path, false);
+        failure = failure == 0 ? install_unlink(install, true) : failure;
         if (failure != 0) { /* Usually the directory has other files. */
             return install_check(install, failure == EIO || failure == ENOSPC ? failure : 0);
         }
@@ -337,10 +373,13 @@ static meshsync_status install_run(struct msy_wc_update *update, const install_p
         return msy_wc_no_memory(call);
     }
     install->update = update;
-    install->at.place = &call->place;
-    install->at.follows_root = update->follows_root;
-    install->at.avoids_nodes = *passes == install_check_step;
-    install->at.fd = install->old_file = -1;
+    install->at.top = call->place.name;
+    install->at.follows_top = update->follows_root;
+    install->at.crosses_mounts = true;
+    install->at.sync = MSY_CONFINED_SYNC_DIRECTORIES;
+    install->at.may_create = msy_file_path_is_safe;
+    install->at.avoids = *passes == install_check_step ? msy_wc_is_node : NULL;
+    install->old_file = -1;
     for (; *passes != NULL; passes++) {
         for (uint32_t i = 0; status == MESHSYNC_OK && i < update->steps_count; i++) {
             install->step = &update->steps[i];
@@ -350,7 +389,7 @@ static meshsync_status install_run(struct msy_wc_update *update, const install_p
         }
     }
     install->sides.path = "";
-    const int failure = msy_wc_confined_end(&install->at);
+    const int failure = msy_confined_end(&install->at);
     status = status == MESHSYNC_OK ? install_check(install, failure) : status;
     msy_free(call->alloc, install, sizeof *install);
     return status;
