@@ -16,7 +16,9 @@ static void check_root(meshsync_bytes input, struct msy_buf *out)
              (const uint8_t *)(summary.chapters + summary.chapters_count) == frame.hashes.data);
     kit_must(msy_wc_summary_encode(&summary, out) == MESHSYNC_OK &&
              msy_wc_summary_decode(msy_buf_bytes(out), frame.body, &again) == MESHSYNC_OK &&
-             memcmp(&summary, &again, sizeof summary) == 0);
+             msy_bytes_equal(summary.paths, again.paths));
+    again.paths = summary.paths;
+    kit_must(memcmp(&summary, &again, sizeof summary) == 0);
 }
 
 /* Returns the places of a chapter, or else the input. */

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzzes the parsers of a tag's pages and rows. They must stay within their input and accept only
- * one encoding, and erasing a value must not change the id of its item. */
+/* Fuzzes the parsers of a tag's scope, pages and rows. They must stay within their input. Rows have
+ * only one encoding, and erasing a value must not change the id of its item. */
 #include "fuzz/kit.h"
 #include "secure/crypto.h"
+#include "state/tag_scope.h"
 #include "wire/tag_item.h"
 
 static void check_item(struct msy_tag_row *row, struct msy_buf *scratch)
@@ -26,7 +27,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct msy_tag_page page;
     struct msy_tag_row row;
     meshsync_bytes rows = msy_bytes(data, size);
+    struct msy_tag_scope scope;
     kit_must(msy_crypto_init() == MESHSYNC_OK);
+    msy_tag_scope_parse(rows, &scope);
+    kit_must(scope.collection[MESHSYNC_NAME_BYTES_MAX] == '\0');
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_buf_init(&again, &alloc, size + 1);
     msy_buf_init(&scratch, &alloc, size + MSY_OP_REDACTED_SALTS_BYTES);

@@ -185,6 +185,7 @@ meshsync_status msy_wc_push_publish(struct msy_wc_push *push)
     const struct msy_tag_publication publication = {.name = id,
                                                     .version = version->token,
                                                     .note = version->message,
+                                                    .scope = call->collection,
                                                     .second_name =
                                                         version->tag[0] != '\0' ? tag : NULL,
                                                     .alias = version->is_detached ? NULL : alias,

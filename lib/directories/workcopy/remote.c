@@ -503,9 +503,11 @@ static meshsync_status remote_await_member(struct msy_wc_call *call,
     status = status == MESHSYNC_OK ? remote_await_files(call, delivery, delivery->version) : status;
     const meshsync_token *at =
         meshsync_token_parse(delivery->version->token, &token, NULL) == MESHSYNC_OK ? &token : NULL;
-    /* This wait covers all tags, so its cost grows with them. */
-    if (status == MESHSYNC_OK && delivery->has_backlog &&
-        meshsync_content_wait(call->space, at, 1, &all, call->error) != MESHSYNC_OK) {
+    /* A wait for all tags costs more with each, and would stall for the files of another path. */
+    if (status == MESHSYNC_OK && delivery->has_backlog && call->collection[0] != '\0') {
+        status = remote_await_earlier(call, delivery);
+    } else if (status == MESHSYNC_OK && delivery->has_backlog &&
+               meshsync_content_wait(call->space, at, 1, &all, call->error) != MESHSYNC_OK) {
         status = remote_has_peer(call) ? msy_wc_tick(call) : call->error->status;
         if (status == MESHSYNC_OK && !msy_wc_is_keeper(call)) {
             status = remote_await_earlier(call, delivery);

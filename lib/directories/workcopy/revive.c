@@ -20,6 +20,7 @@ struct revive {
     struct msy_buf tips;    /* Of the tag whose version is sought. */
     struct msy_buf ids;     /* Its candidates. */
     uint32_t tips_count;
+    const char *scope; /* Of that tag. */
     struct msy_wc_version version;
 };
 
@@ -95,7 +96,7 @@ static meshsync_status revive_visit_record(void *user, meshsync_bytes key,
     char id[MSY_WC_ID_BYTES] = "";
     if (!msy_wc_is_id(key) ||
         msy_wc_version_decode(found->value.bytes, &revive->version) != MESHSYNC_OK ||
-        !revive_has_tips(revive)) {
+        strcmp(revive->version.collection, revive->scope) != 0 || !revive_has_tips(revive)) {
         return MESHSYNC_OK;
     }
     memcpy(id, key.data, key.len);
@@ -112,10 +113,12 @@ static meshsync_status revive_version(struct revive *revive, const char *id, con
     if (status != MESHSYNC_OK || !version->is_pruned) {
         return status;
     }
-    const struct msy_tag_publication tag = {
-        .name = id, .version = name != NULL ? name : version->token, .note = version->message};
+    const struct msy_tag_publication tag = {.name = id,
+                                            .version = name != NULL ? name : version->token,
+                                            .note = version->message,
+                                            .scope = version->collection};
     struct msy_wc_listing files = {.is_file = version->is_file};
-    status = msy_wc_listing_read(call, MSY_WC_FILES, tag.version, &files);
+    status = msy_wc_listing_read(call, msy_wc_files_of(version->collection), tag.version, &files);
     if (status == MESHSYNC_OK) {
         msy_wc_listing_hash(&files, hash);
     }
@@ -140,6 +143,7 @@ static meshsync_status revive_name(struct revive *revive, const struct msy_wc_ta
                    : status;
     }
     msy_buf_reset(&revive->ids);
+    revive->scope = tag->scope;
     status =
         msy_wc_each_value(revive->call, MSY_VERSIONS_COLLECTION, NULL, revive_visit_record, revive);
     for (size_t at = 0; at < revive->ids.len && status == MESHSYNC_OK; at += MSY_WC_ID_BYTES) {
@@ -167,6 +171,10 @@ meshsync_status msy_wc_revive(struct msy_wc_call *call)
     if (revive == NULL) {
         return msy_wc_no_memory(call);
     }
+    /* A prune of one path frees the files of all, so the names of all count. */
+    char selected[sizeof call->collection];
+    memcpy(selected, call->collection, sizeof selected);
+    call->collection[0] = '\0';
     revive->call = call;
     msy_buf_init(&revive->digests, call->alloc, REVIVE_LIST_BYTES_MAX);
     revive->names = revive->tips = revive->ids = revive->digests;
@@ -179,6 +187,7 @@ meshsync_status msy_wc_revive(struct msy_wc_call *call)
             status = MESHSYNC_OK;
         }
     }
+    memcpy(call->collection, selected, sizeof selected);
     msy_buf_fini(&revive->ids);
     msy_buf_fini(&revive->tips);
     msy_buf_fini(&revive->names);

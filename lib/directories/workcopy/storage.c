@@ -490,7 +490,8 @@ static meshsync_status storage_restock(void *user, const char *tag)
 static meshsync_status storage_confirm_tags(struct msy_wc_call *call, const char *confirmed,
                                             meshsync_error *lack)
 {
-    const struct msy_tag_sources sources = {confirmed, storage_restock, call, MSY_WC_FILES};
+    const struct msy_tag_sources sources = {confirmed, storage_restock, call,
+                                            msy_wc_files_of(call->collection)};
     return msy_packs_confirm_tags(call->storage.packs, &sources, lack);
 }
 

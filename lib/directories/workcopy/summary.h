@@ -39,14 +39,23 @@ struct msy_wc_summary_pack {
     uint8_t id[MSY_PACK_ID_BYTES], chapter[4];
 };
 
+/* The heads of one path. Unless the space is a project, it has one path, with the collection "". */
+struct msy_wc_summary_path {
+    char collection[MSY_WC_COLLECTION_BYTES];
+    struct msy_wc_heads heads;
+};
+
 /* A root. Its arrays are in the body, of which a job must load each item that it reads. */
 struct msy_wc_summary {
     uint64_t erasures, access; /* See struct msy_summary_basis. */
     uint64_t extents;          /* The size of the indexes. */
     uint64_t objects_sum;      /* The fingerprint of the objects that the writer left. */
     uint32_t objects_count, packs_count, names_count, chapters_count;
-    struct msy_wc_heads heads;
-    char name[NAME_MAX + 1], url[MESHSYNC_STORAGE_URL_BYTES_MAX]; /* Of the path and the storage. */
+    bool is_project;
+    meshsync_bytes paths;      /* They are encoded, and borrowed from the head. */
+    struct msy_wc_heads heads; /* Of the path whose version a job has read. */
+    char name[NAME_MAX + 1],
+        url[MESHSYNC_STORAGE_URL_BYTES_MAX]; /* Of the space and the storage. */
     const struct msy_wc_summary_pack *packs;
     const struct msy_wc_summary_name *names; /* Sorted. */
     const struct msy_wc_summary_piece *chapters;
@@ -68,6 +77,11 @@ meshsync_status msy_wc_summary_encode(const struct msy_wc_summary *summary, stru
 /* Does not read the body. */
 meshsync_status msy_wc_summary_decode(meshsync_bytes head, meshsync_bytes body,
                                       struct msy_wc_summary *summary);
+meshsync_status msy_wc_summary_path_encode(const struct msy_wc_summary_path *path,
+                                           struct msy_buf *out);
+/* Takes the next path from a cursor over summary->paths. Returns false after the last. */
+bool msy_wc_summary_path_next(const struct msy_wc_summary *summary, struct msy_cursor *in,
+                              struct msy_wc_summary_path *path);
 /* Sets the key, and zeroes the rest. */
 struct msy_wc_summary_name msy_wc_summary_name_of(const char *name);
 void msy_wc_summary_check_of(const struct msy_wc_ref *version, uint8_t check[16]);
@@ -80,7 +94,22 @@ meshsync_status msy_wc_summary_entry_encode(const struct msy_wc_entry *entry, st
 meshsync_status msy_wc_summary_entries_decode(struct msy_wc_call *call, meshsync_bytes piece,
                                               struct msy_wc_listing *listing);
 
-/* ---- summary_write.c ---- */
+/* ---- summary_paths.c. The call must have no collection, and `version` is scratch. ---- */
+
+/* Appends a struct msy_wc_summary_path for each path of the space. */
+meshsync_status msy_wc_summary_paths_list(struct msy_wc_call *call, struct msy_buf *paths);
+/* True if a stored name is the "main" of one of these paths. */
+bool msy_wc_summary_is_main(const struct msy_buf *paths, const char *stored);
+/* Finds out whether a summary would spare the jobs of one of these paths enough of the log. */
+meshsync_status msy_wc_summary_is_due(struct msy_wc_call *call, const struct msy_buf *paths,
+                                      uint64_t log_bytes, struct msy_wc_version *version,
+                                      bool *is_due);
+/* Returns E_STORE_CORRUPT if this node lacks the record of one of a summary's heads. */
+meshsync_status msy_wc_summary_check_heads(struct msy_wc_call *call,
+                                           const struct msy_wc_summary *summary,
+                                           struct msy_wc_version *version);
+
+/* ---- summary_write.c. It covers all paths of the space, whichever the call has selected. ---- */
 
 /* Brings the summary up to date after a write. `pushed` is a version that it must have, or NULL.
  * With `adds_all`, it must have all versions, however long that takes. */
@@ -119,8 +148,8 @@ struct msy_wc_summarized {
  * too. */
 meshsync_status msy_wc_summarized_open(struct msy_wc_call *call, const char *url,
                                        struct msy_wc_summarized *found);
-/* Reads the version with a name, or the pinned one for NULL. A base must be in the summary as well,
- * which shows that it is neither pruned nor partly erased. */
+/* Reads the version of call->collection with a name, or the pinned one for NULL. A base must be in
+ * the summary as well, which shows that it is neither pruned nor partly erased. */
 meshsync_status msy_wc_summarized_read(struct msy_wc_call *call, const char *at,
                                        struct msy_wc_summarized *found);
 void msy_wc_summarized_fini(struct msy_wc_summarized *found);

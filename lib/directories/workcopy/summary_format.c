@@ -4,7 +4,7 @@
 #include "secure/crypto.h"
 #include "workcopy/summary.h"
 
-enum { SUMMARY_FORMAT = 1, SUMMARY_ID_BYTES = MSY_WC_ID_BYTES - 1 };
+enum { SUMMARY_FORMAT = 1, SUMMARY_PROJECT_FORMAT = 2, SUMMARY_ID_BYTES = MSY_WC_ID_BYTES - 1 };
 
 static void summary_put_sized(struct msy_buf *out, meshsync_bytes bytes)
 {
@@ -59,11 +59,59 @@ static const void *summary_take_array(struct msy_cursor *in, uint32_t count, siz
     return msy_cursor_take(in, count <= msy_cursor_left(in) / size ? count * size : SIZE_MAX);
 }
 
+meshsync_status msy_wc_summary_path_encode(const struct msy_wc_summary_path *path,
+                                           struct msy_buf *out)
+{
+    const struct msy_wc_heads *heads = &path->heads;
+    const size_t start = msy_buf_begin(out);
+    if (path->collection[0] != '\0') {
+        summary_put_sized(out, msy_key_name(path->collection));
+    }
+    (void)msy_buf_append_u8(out, (uint8_t)heads->count);
+    for (uint32_t i = 0; i < heads->count; i++) {
+        (void)msy_buf_append(out, heads->ids[i], SUMMARY_ID_BYTES);
+    }
+    (void)msy_buf_append(out, heads->main, heads->count == 1 ? SUMMARY_ID_BYTES : 0);
+    return msy_buf_end(out, start);
+}
+
+bool msy_wc_summary_path_next(const struct msy_wc_summary *summary, struct msy_cursor *in,
+                              struct msy_wc_summary_path *path)
+{
+    struct msy_wc_heads *heads = &path->heads;
+    uint8_t count = 0;
+    memset(path, 0, sizeof *path);
+    bool is_valid =
+        !summary->is_project || (summary_take_text(in, path->collection, sizeof path->collection) &&
+                                 msy_wc_is_collection(path->collection));
+    is_valid = is_valid && msy_cursor_u8(in, &count) && count <= MSY_WC_HEADS_MAX;
+    while (is_valid && heads->count < count) {
+        is_valid = summary_take_id(in, heads->ids[heads->count++]);
+    }
+    return is_valid && (heads->count != 1 || summary_take_id(in, heads->main));
+}
+
+static bool summary_take_paths(struct msy_cursor *in, struct msy_wc_summary *summary)
+{
+    struct msy_wc_summary_path path;
+    struct msy_cursor list = *in;
+    if (!summary->is_project) {
+        const bool is_valid = msy_wc_summary_path_next(summary, in, &path);
+        summary->paths = msy_bytes(list.at, msy_cursor_left(&list) - msy_cursor_left(in));
+        return is_valid;
+    }
+    bool is_valid = summary_take_sized(in, msy_cursor_left(in), &summary->paths);
+    msy_cursor_init(&list, summary->paths);
+    while (is_valid && msy_cursor_left(&list) > 0) {
+        is_valid = msy_wc_summary_path_next(summary, &list, &path);
+    }
+    return is_valid;
+}
+
 meshsync_status msy_wc_summary_encode(const struct msy_wc_summary *summary, struct msy_buf *out)
 {
-    const struct msy_wc_heads *heads = &summary->heads;
     const size_t start = msy_buf_begin(out);
-    (void)msy_buf_append_u8(out, SUMMARY_FORMAT);
+    (void)msy_buf_append_u8(out, summary->is_project ? SUMMARY_PROJECT_FORMAT : SUMMARY_FORMAT);
     (void)msy_buf_append_be64(out, summary->erasures);
     (void)msy_buf_append_be64(out, summary->access);
     (void)msy_buf_append_be64(out, summary->extents);
@@ -72,11 +120,10 @@ meshsync_status msy_wc_summary_encode(const struct msy_wc_summary *summary, stru
     (void)msy_buf_append_be32(out, summary->packs_count);
     (void)msy_buf_append_be32(out, summary->names_count);
     (void)msy_buf_append_be32(out, summary->chapters_count);
-    (void)msy_buf_append_u8(out, (uint8_t)heads->count);
-    for (uint32_t i = 0; i < heads->count; i++) {
-        (void)msy_buf_append(out, heads->ids[i], SUMMARY_ID_BYTES);
+    if (summary->is_project) {
+        (void)msy_buf_append_varint(out, summary->paths.len);
     }
-    (void)msy_buf_append(out, heads->main, heads->count == 1 ? SUMMARY_ID_BYTES : 0);
+    (void)msy_buf_append(out, summary->paths.data, summary->paths.len);
     summary_put_sized(out, msy_key_name(summary->name));
     summary_put_sized(out, msy_key_name(summary->url));
     return msy_buf_end(out, start);
@@ -85,26 +132,21 @@ meshsync_status msy_wc_summary_encode(const struct msy_wc_summary *summary, stru
 meshsync_status msy_wc_summary_decode(meshsync_bytes head, meshsync_bytes body,
                                       struct msy_wc_summary *summary)
 {
-    struct msy_wc_heads *heads = &summary->heads;
     struct msy_cursor in;
-    uint8_t format = 0, count = 0;
+    uint8_t format = 0;
     memset(summary, 0, sizeof *summary);
     msy_cursor_init(&in, head);
-    bool is_valid =
-        msy_cursor_u8(&in, &format) && format == SUMMARY_FORMAT &&
+    summary->is_project = msy_cursor_u8(&in, &format) && format == SUMMARY_PROJECT_FORMAT;
+    const bool is_valid =
+        (summary->is_project || format == SUMMARY_FORMAT) &&
         msy_cursor_be64(&in, &summary->erasures) && msy_cursor_be64(&in, &summary->access) &&
         msy_cursor_be64(&in, &summary->extents) && msy_cursor_be64(&in, &summary->objects_sum) &&
         msy_cursor_be32(&in, &summary->objects_count) &&
         msy_cursor_be32(&in, &summary->packs_count) &&
         msy_cursor_be32(&in, &summary->names_count) &&
-        msy_cursor_be32(&in, &summary->chapters_count) && msy_cursor_u8(&in, &count) &&
-        count <= MSY_WC_HEADS_MAX;
-    while (is_valid && heads->count < count) {
-        is_valid = summary_take_id(&in, heads->ids[heads->count++]);
-    }
-    is_valid = is_valid && (heads->count != 1 || summary_take_id(&in, heads->main)) &&
-               summary_take_text(&in, summary->name, sizeof summary->name) &&
-               summary_take_text(&in, summary->url, sizeof summary->url);
+        msy_cursor_be32(&in, &summary->chapters_count) && summary_take_paths(&in, summary) &&
+        summary_take_text(&in, summary->name, sizeof summary->name) &&
+        summary_take_text(&in, summary->url, sizeof summary->url);
     msy_cursor_init(&in, body);
     summary->packs = summary_take_array(&in, summary->packs_count, sizeof *summary->packs);
     summary->names = summary_take_array(&in, summary->names_count, sizeof *summary->names);

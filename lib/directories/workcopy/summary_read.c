@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Gets a job's version from the summary of a storage. */
+#include <stdio.h>
+
 #include "api/check_arguments.h"
 #include "secure/crypto.h"
 #include "storage/session.h"
@@ -68,6 +70,7 @@ static meshsync_status summary_read_root(struct msy_wc_call *call, struct msy_wc
         /* Only the log shows the rights of the other members. */
         found->is_vouched = memcmp(frame->signer, info.founder, sizeof info.founder) == 0;
         msy_wc_manifest_make(found->summary.name, &found->manifest);
+        found->manifest.is_project = found->summary.is_project;
     }
     return status;
 }
@@ -115,6 +118,35 @@ static meshsync_status summary_read_name(struct msy_wc_summarized *found, const 
             break;
         }
         last = order;
+    }
+    return MESHSYNC_E_NOT_FOUND;
+}
+
+/* The same for a name of the call's path. */
+static meshsync_status summary_read_own(const struct summary_reader *reader, const char *text,
+                                        struct msy_wc_summary_name *name)
+{
+    char stored[MSY_WC_NAME_BYTES];
+    memset(name, 0, sizeof *name);
+    return msy_wc_qualify(reader->call->collection, text, stored)
+               ? summary_read_name(reader->found, stored, name)
+               : MESHSYNC_E_NOT_FOUND;
+}
+
+/* Takes the heads of the call's path. Returns E_NOT_FOUND if the summary has no such path. */
+__attribute__((noinline)) static meshsync_status
+summary_read_select(const struct msy_wc_call *call, struct msy_wc_summarized *found)
+{
+    struct msy_wc_summary_path path;
+    struct msy_cursor in;
+    msy_cursor_init(&in, found->summary.paths);
+    while (msy_wc_summary_path_next(&found->summary, &in, &path)) {
+        if (strcmp(path.collection, call->collection) == 0) {
+            found->summary.heads = path.heads;
+            (void)snprintf(found->manifest.collection, sizeof found->manifest.collection, "%s",
+                           msy_wc_files_of(path.collection));
+            return MESHSYNC_OK;
+        }
     }
     return MESHSYNC_E_NOT_FOUND;
 }
@@ -236,11 +268,12 @@ static meshsync_status summary_read_files(struct summary_reader *reader)
 }
 
 /* The tag that a push gave its version may have been deleted since the chapter was written. */
-static meshsync_status summary_read_tag(struct msy_wc_summarized *found,
+static meshsync_status summary_read_tag(const struct summary_reader *reader,
                                         const struct msy_wc_summary_name *own)
 {
     struct msy_wc_summary_name name;
-    const meshsync_status status = summary_read_name(found, found->version.tag, &name);
+    struct msy_wc_summarized *found = reader->found;
+    const meshsync_status status = summary_read_own(reader, found->version.tag, &name);
     if (status == MESHSYNC_E_NOT_FOUND ||
         (status == MESHSYNC_OK && (name.slot != own->slot ||
                                    memcmp(name.chapter, own->chapter, sizeof name.chapter) != 0))) {
@@ -254,7 +287,7 @@ static meshsync_status summary_read_version(struct summary_reader *reader, const
 {
     struct msy_wc_summarized *found = reader->found;
     struct msy_wc_summary_name name;
-    meshsync_status status = summary_read_name(found, text, &name);
+    meshsync_status status = summary_read_own(reader, text, &name);
     const uint32_t number = msy_get_be32(name.chapter);
     if (status != MESHSYNC_OK || number >= found->summary.chapters_count) {
         return status != MESHSYNC_OK ? status : MESHSYNC_E_PROTOCOL;
@@ -274,10 +307,12 @@ static meshsync_status summary_read_version(struct summary_reader *reader, const
     }
     uint8_t check[sizeof name.check];
     msy_wc_summary_check_of(&found->version.ref, check);
-    if (status == MESHSYNC_OK && memcmp(check, name.check, sizeof check) != 0) {
+    if (status == MESHSYNC_OK &&
+        (memcmp(check, name.check, sizeof check) != 0 ||
+         strcmp(found->version.collection, reader->call->collection) != 0)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    return status == MESHSYNC_OK && found->version.tag[0] != '\0' ? summary_read_tag(found, &name)
+    return status == MESHSYNC_OK && found->version.tag[0] != '\0' ? summary_read_tag(reader, &name)
                                                                   : status;
 }
 
@@ -292,7 +327,9 @@ meshsync_status msy_wc_summarized_read(struct msy_wc_call *call, const char *at,
         return MESHSYNC_E_END;
     }
     msy_buf_init(&reader.bytes, call->alloc, (size_t)2 * MSY_SUMMARY_OBJECT_BYTES_MAX);
-    meshsync_status status = base[0] != '\0' ? summary_read_name(found, base, &name) : MESHSYNC_OK;
+    meshsync_status status = summary_read_select(call, found);
+    status =
+        status == MESHSYNC_OK && base[0] != '\0' ? summary_read_name(found, base, &name) : status;
     status = status == MESHSYNC_OK ? summary_read_version(&reader, at != NULL ? at : pinned->name)
                                    : status;
     if (status == MESHSYNC_OK && at == NULL &&

@@ -9,11 +9,6 @@
 #include "workcopy/summary_chapter.h"
 
 enum {
-    /* A summary is due once the log is twice as large as one version needs, plus a little. */
-    SUMMARY_DEPTH_MIN = 16,
-    SUMMARY_LOG_BYTES_MIN = 16 << 10,
-    SUMMARY_FILE_BYTES = 100, /* About what a file takes in the log. */
-
     /* A renewal stops adding earlier versions after this many files, so that no push is slow. */
     SUMMARY_BACKFILL_FILES = 20000,
     SUMMARY_VERSION_FILES = 200,  /* What the upload of a version counts for. */
@@ -27,6 +22,7 @@ enum summary_state { SUMMARY_MISSING, SUMMARY_PLACED, SUMMARY_OMITTED };
 /* A version that is not pruned, or else a tag or an alias. */
 struct summary_row {
     char id[MSY_WC_ID_BYTES]; /* Empty for a name that does not lead to an id by itself. */
+    char collection[MSY_WC_COLLECTION_BYTES]; /* Of a version. */
     uint8_t digest[MESHSYNC_DIGEST_BYTES];
     struct msy_wc_summary_name name;
     enum summary_state state;
@@ -49,7 +45,9 @@ struct summary_writer {
     bool is_true;  /* The old listings still describe their versions. */
     uint32_t from; /* The first old chapter to revise. At 0, all unused objects are deleted. */
     struct msy_buf versions, tags; /* Both have struct summary_row. */
-    struct msy_buf names, head, body;
+    struct msy_buf paths;          /* It has struct msy_wc_summary_path. */
+    struct msy_buf heads, names, head, body;
+    char selected[MSY_WC_COLLECTION_BYTES]; /* The call's collection, which is put aside. */
 };
 
 /* ---- Rows ---- */
@@ -58,6 +56,13 @@ static size_t summary_rows(const struct msy_buf *list, struct summary_row **rows
 {
     *rows = (void *)list->data;
     return list->len / sizeof **rows;
+}
+
+static size_t summary_paths(const struct summary_writer *writer,
+                            const struct msy_wc_summary_path **paths)
+{
+    *paths = (const void *)writer->paths.data;
+    return writer->paths.len / sizeof **paths;
 }
 
 static void summary_sort(struct msy_buf *list, size_t size,
@@ -155,12 +160,13 @@ static meshsync_status summary_read_tags(struct summary_writer *writer)
         struct summary_row row = {.name = msy_wc_summary_name_of(tag.name)};
         if (msy_wc_is_id(msy_key_name(tag.name))) {
             memcpy(row.id, tag.name, sizeof row.id);
+            memcpy(row.collection, tag.scope, sizeof row.collection);
             memcpy(row.digest, tag.digest, sizeof row.digest);
             status = tag.is_ambiguous ? MESHSYNC_OK : summary_recall(writer, &row);
             if (status == MESHSYNC_OK && !tag.is_ambiguous) {
                 status = msy_buf_append(&writer->versions, &row, sizeof row);
             }
-        } else if (strcmp(tag.name, MSY_WC_MAIN) != 0) {
+        } else if (!msy_wc_summary_is_main(&writer->paths, tag.name)) {
             if (msy_wc_tag_get(call, tag.name, MSY_WC_TARGET, &target) != MESHSYNC_OK) {
                 row.state = SUMMARY_OMITTED;
             } else if (msy_wc_is_id(msy_key_name(target.name))) {
@@ -213,21 +219,8 @@ static meshsync_status summary_check_old(struct summary_writer *writer)
     const struct msy_wc_summary *old = &writer->old;
     const bool may_be_removed = old->erasures < writer->basis.erasures ||
                                 (old->access != writer->basis.access && writer->basis.has_excluded);
-    for (uint32_t i = 0; !may_be_removed && i < old->heads.count; i++) {
-        const meshsync_status status =
-            msy_wc_version_get(writer->call, old->heads.ids[i], &writer->version);
-        if (status == MESHSYNC_E_NOT_FOUND) {
-            return msy_fail(writer->call->error, MESHSYNC_E_STORE_CORRUPT,
-                            "the storage's log has lost version %s; let the member who pushed last "
-                            "push or sync; to give it up, move the objects " MSY_SUMMARY_ROOTS
-                            "* out of the storage",
-                            old->heads.ids[i]);
-        }
-        if (status != MESHSYNC_OK && !msy_wc_is_unusable(status)) {
-            return status;
-        }
-    }
-    return MESHSYNC_OK;
+    return may_be_removed ? MESHSYNC_OK
+                          : msy_wc_summary_check_heads(writer->call, old, &writer->version);
 }
 
 static uint64_t summary_stamp(const struct msy_pack *object)
@@ -370,6 +363,31 @@ static meshsync_status summary_revise(struct summary_writer *writer,
 
 /* ---- The new summary ---- */
 
+/* Offers the pieces of a version's first parent for reuse, if its chapter was not revised. That is
+ * usual in a project, where versions of other paths follow it. */
+static meshsync_status summary_offer_parent(struct summary_writer *writer, const char *id)
+{
+    meshsync_status status = msy_wc_version_get(writer->call, id, &writer->version);
+    const struct summary_row *parent =
+        status == MESHSYNC_OK ? summary_row(writer, writer->version.parents[0]) : NULL;
+    struct msy_wc_chapter chapter;
+    uint32_t number = 0;
+    if (parent == NULL || parent->state != SUMMARY_PLACED ||
+        msy_get_be32(parent->name.chapter) >= writer->from) {
+        return MESHSYNC_OK;
+    }
+    const struct msy_wc_summary_piece *piece =
+        &writer->old.chapters[msy_get_be32(parent->name.chapter)];
+    status = msy_wc_chapter_get(writer->objects, piece, &writer->body, &chapter);
+    if (status != MESHSYNC_OK) {
+        return msy_packs_is_outage(status) ? status : MESHSYNC_OK;
+    }
+    for (uint32_t i = 0; i < chapter.pieces_count && status == MESHSYNC_OK; i++) {
+        status = msy_wc_chapters_offer(&writer->chapters, &chapter.pieces[i], &number);
+    }
+    return status;
+}
+
 static meshsync_status summary_add(struct summary_writer *writer, struct summary_row *row,
                                    uint64_t *spent_files)
 {
@@ -403,15 +421,22 @@ static void summary_want(struct summary_writer *writer, const char *id)
 
 static meshsync_status summary_add_missing(struct summary_writer *writer)
 {
-    const struct msy_wc_heads *heads = &writer->new.heads;
+    const struct msy_wc_summary_path *paths = NULL;
     struct summary_row *rows = NULL;
     const size_t count = summary_rows(&writer->versions, &rows);
     meshsync_status status = MESHSYNC_OK;
     uint64_t spent_files = 0;
-    summary_want(writer, heads->main);
     summary_want(writer, writer->pushed);
-    for (uint32_t i = 0; i < heads->count && i < SUMMARY_HEADS_MAX; i++) {
-        summary_want(writer, heads->ids[i]);
+    for (size_t k = summary_paths(writer, &paths); k-- > 0;) {
+        summary_want(writer, paths[k].heads.main);
+        for (uint32_t i = 0; i < paths[k].heads.count && i < SUMMARY_HEADS_MAX; i++) {
+            summary_want(writer, paths[k].heads.ids[i]);
+        }
+    }
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        if (rows[i].is_wanted && rows[i].state == SUMMARY_MISSING) {
+            status = summary_offer_parent(writer, rows[i].id);
+        }
     }
     summary_sort(&writer->versions, sizeof *rows, summary_by_need);
     for (size_t i = 0; i < count && status == MESHSYNC_OK &&
@@ -426,10 +451,10 @@ static meshsync_status summary_add_missing(struct summary_writer *writer)
 }
 
 /* The parents of the version are marked already, unless they are pruned. */
-static meshsync_status summary_mark_derived(struct summary_writer *writer, const char *id)
+static meshsync_status summary_mark_derived(struct summary_writer *writer, const char *id,
+                                            const char *main)
 {
     const struct msy_wc_version *version = &writer->version;
-    const char *main = writer->new.heads.main;
     meshsync_status status = msy_wc_version_get(writer->call, id, &writer->version);
     bool derives = false;
     for (uint32_t i = 0; status == MESHSYNC_OK && !derives && i < version->parents_count; i++) {
@@ -444,9 +469,10 @@ static meshsync_status summary_mark_derived(struct summary_writer *writer, const
 }
 
 /* Only a version that is deeper than "main" can derive from it, and there is usually none. */
-static meshsync_status summary_mark_main(struct summary_writer *writer)
+static meshsync_status summary_mark_main(struct summary_writer *writer,
+                                         const struct msy_wc_summary_path *path)
 {
-    struct summary_row *main = summary_row(writer, writer->new.heads.main), *rows = NULL;
+    struct summary_row *main = summary_row(writer, path->heads.main), *rows = NULL;
     struct msy_buf *deeper = &writer->body;
     meshsync_status status = MESHSYNC_OK;
     if (main == NULL) {
@@ -456,13 +482,14 @@ static meshsync_status summary_mark_main(struct summary_writer *writer)
     msy_buf_reset(deeper);
     for (size_t i = summary_rows(&writer->versions, &rows); i-- > 0 && status == MESHSYNC_OK;) {
         rows[i].is_wanted = false; /* So that the depth alone sorts them. */
-        if (memcmp(rows[i].name.depth, main->name.depth, sizeof main->name.depth) > 0) {
+        if (strcmp(rows[i].collection, path->collection) == 0 &&
+            memcmp(rows[i].name.depth, main->name.depth, sizeof main->name.depth) > 0) {
             status = msy_buf_append(deeper, &rows[i], sizeof *rows);
         }
     }
     summary_sort(deeper, sizeof *rows, summary_by_need);
     for (size_t i = summary_rows(deeper, &rows); i-- > 0 && status == MESHSYNC_OK;) {
-        status = summary_mark_derived(writer, rows[i].id);
+        status = summary_mark_derived(writer, rows[i].id, main->id);
     }
     return status;
 }
@@ -500,12 +527,32 @@ static const struct summary_row *summary_tagged(const struct summary_writer *wri
                : row;
 }
 
+/* Encodes the heads of each path, and adds its "main". */
+static meshsync_status summary_put_paths(struct summary_writer *writer)
+{
+    const struct msy_wc_summary_path *paths = NULL;
+    const size_t count = summary_paths(writer, &paths);
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        char main[MSY_WC_NAME_BYTES];
+        (void)msy_wc_qualify(paths[i].collection, MSY_WC_MAIN, main);
+        status = summary_mark_main(writer, &paths[i]);
+        if (status == MESHSYNC_OK) {
+            status = summary_put_name(writer, msy_wc_summary_name_of(main),
+                                      summary_row(writer, paths[i].heads.main));
+        }
+        status =
+            status == MESHSYNC_OK ? msy_wc_summary_path_encode(&paths[i], &writer->heads) : status;
+    }
+    writer->new.paths = msy_buf_bytes(&writer->heads);
+    return status;
+}
+
 static meshsync_status summary_put_names(struct summary_writer *writer)
 {
     struct summary_row *rows = NULL, *tags = NULL;
     const size_t count = summary_rows(&writer->tags, &tags);
-    meshsync_status status = summary_put_name(writer, msy_wc_summary_name_of(MSY_WC_MAIN),
-                                              summary_row(writer, writer->new.heads.main));
+    meshsync_status status = summary_put_paths(writer);
     for (size_t i = summary_rows(&writer->versions, &rows); i-- > 0 && status == MESHSYNC_OK;) {
         if (rows[i].state != SUMMARY_MISSING) {
             status = summary_put_name(writer, rows[i].name, &rows[i]);
@@ -580,6 +627,7 @@ static meshsync_status summary_describe(struct summary_writer *writer)
     meshsync_status status = msy_wc_manifest_read(call, &manifest);
     status = status == MESHSYNC_OK ? meshsync_storage_get(call->space, &info, call->error) : status;
     if (status == MESHSYNC_OK) {
+        writer->new.is_project = manifest.is_project;
         memcpy(writer->new.name, manifest.name, sizeof manifest.name);
         (void)snprintf(writer->new.url, sizeof writer->new.url, "%s", info.url);
     }
@@ -604,7 +652,6 @@ static meshsync_status summary_write(struct summary_writer *writer)
     }
     status = status == MESHSYNC_OK ? summary_add_missing(writer) : status;
     status = msy_pack_jobs_finish(&writer->packs->requests, status);
-    status = status == MESHSYNC_OK ? summary_mark_main(writer) : status;
     status = status == MESHSYNC_OK ? summary_put_names(writer) : status;
     status = status == MESHSYNC_OK ? summary_encode_root(writer) : status;
     if (status != MESHSYNC_OK) {
@@ -619,30 +666,14 @@ static meshsync_status summary_write(struct summary_writer *writer)
     return msy_summary_root_put(objects, &writer->body, msy_buf_bytes(&writer->head));
 }
 
-static meshsync_status summary_find_due(struct summary_writer *writer, bool *is_due)
-{
-    struct msy_wc_heads *heads = &writer->new.heads;
-    struct msy_wc_version *version = &writer->version;
-    if (writer->basis.log_bytes < SUMMARY_LOG_BYTES_MIN) {
-        return MESHSYNC_OK;
-    }
-    meshsync_status status = msy_wc_heads_get(writer->call, heads);
-    status =
-        status == MESHSYNC_OK ? msy_wc_version_get(writer->call, heads->ids[0], version) : status;
-    if (status == MESHSYNC_OK && version->depth >= SUMMARY_DEPTH_MIN &&
-        version->files <= UINT32_MAX) {
-        const bool is_inline = version->bytes <= version->files * MSY_CONTENT_INLINE_BYTES_MAX;
-        const uint64_t bytes =
-            version->files * SUMMARY_FILE_BYTES + (is_inline ? version->bytes : 0);
-        *is_due = writer->basis.log_bytes - SUMMARY_LOG_BYTES_MIN > 2 * bytes;
-    }
-    return msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
-}
-
 static meshsync_status summary_replace(struct summary_writer *writer)
 {
     bool is_due = false;
-    meshsync_status status = summary_find_due(writer, &is_due);
+    meshsync_status status = msy_wc_summary_paths_list(writer->call, &writer->paths);
+    if (status == MESHSYNC_OK) {
+        status = msy_wc_summary_is_due(writer->call, &writer->paths, writer->basis.log_bytes,
+                                       &writer->version, &is_due);
+    }
     if (status != MESHSYNC_OK || (!is_due && !writer->basis.has_roots)) {
         return status;
     }
@@ -666,17 +697,39 @@ static meshsync_status summary_replace(struct summary_writer *writer)
     return status == MESHSYNC_OK ? msy_summary_delete_chosen(objects) : status;
 }
 
+/* Until summary_free(), the call sees the versions of all paths, under their stored names. */
+static struct summary_writer *summary_new(struct msy_wc_call *call, struct msy_packs *packs)
+{
+    struct summary_writer *writer = msy_new(call->alloc, sizeof *writer);
+    if (writer != NULL) {
+        writer->call = call;
+        writer->packs = packs;
+        memcpy(writer->selected, call->collection, sizeof writer->selected);
+        call->collection[0] = '\0';
+    }
+    return writer;
+}
+
+static void summary_free(struct summary_writer *writer)
+{
+    struct msy_wc_call *call = writer->call;
+    memcpy(call->collection, writer->selected, sizeof call->collection);
+    msy_wc_chapters_fini(&writer->chapters);
+    msy_summary_root_fini(&writer->root);
+    msy_summary_close(writer->objects);
+    msy_free(call->alloc, writer, sizeof *writer);
+}
+
 meshsync_status msy_wc_summary_write(struct msy_wc_call *call, struct msy_packs *packs,
                                      const char *pushed, bool adds_all)
 {
-    struct summary_writer *writer = msy_new(call->alloc, sizeof *writer);
+    struct summary_writer *writer = summary_new(call, packs);
     if (writer == NULL) {
         return msy_wc_no_memory(call);
     }
-    struct msy_buf *const buffers[] = {&writer->versions, &writer->tags, &writer->names,
-                                       &writer->head,     &writer->body, NULL};
-    writer->call = call;
-    writer->packs = packs;
+    struct msy_buf *const buffers[] = {
+        &writer->versions, &writer->tags, &writer->paths, &writer->heads,
+        &writer->names,    &writer->head, &writer->body,  NULL};
     writer->pushed = pushed;
     writer->repairs = (packs->storage->options.flags & MESHSYNC_STORAGE_REPAIR) != 0;
     writer->adds_all = adds_all || writer->repairs;
@@ -688,10 +741,7 @@ meshsync_status msy_wc_summary_write(struct msy_wc_call *call, struct msy_packs 
     for (size_t i = 0; buffers[i] != NULL; i++) {
         msy_buf_fini(buffers[i]);
     }
-    msy_wc_chapters_fini(&writer->chapters);
-    msy_summary_root_fini(&writer->root);
-    msy_summary_close(writer->objects);
-    msy_free(call->alloc, writer, sizeof *writer);
+    summary_free(writer);
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
@@ -736,18 +786,14 @@ static meshsync_status summary_check_listed(struct summary_writer *writer)
 
 meshsync_status msy_wc_summary_check_log(struct msy_wc_call *call, struct msy_packs *packs)
 {
-    struct summary_writer *writer = msy_new(call->alloc, sizeof *writer);
+    struct summary_writer *writer = summary_new(call, packs);
     if (writer == NULL) {
         return msy_wc_no_memory(call);
     }
-    writer->call = call;
-    writer->packs = packs;
     meshsync_status status = summary_find_basis(writer);
     if (status == MESHSYNC_OK && writer->basis.has_roots) {
         status = summary_check_listed(writer);
     }
-    msy_summary_root_fini(&writer->root);
-    msy_summary_close(writer->objects);
-    msy_free(call->alloc, writer, sizeof *writer);
+    summary_free(writer);
     return status;
 }

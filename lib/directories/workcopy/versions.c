@@ -28,6 +28,17 @@ static meshsync_status versions_begin(struct msy_wc_call *call, struct msy_store
     return status;
 }
 
+static meshsync_status versions_identify_tag(struct msy_store_txn *txn, uint32_t space,
+                                             const struct msy_tag *tag, struct msy_wc_tag *out)
+{
+    struct msy_tag_scope scope;
+    const meshsync_status status = msy_tag_scope_get(txn, space, tag, &scope);
+    if (msy_wc_is_collection(scope.collection)) {
+        memcpy(out->scope, scope.collection, sizeof out->scope);
+    }
+    return status == MESHSYNC_OK ? msy_tag_scoped_id(txn, space, tag, out->digest) : status;
+}
+
 /* Takes and returns stored names. */
 static meshsync_status versions_read_tag(struct msy_wc_call *call, const char *name,
                                          enum msy_wc_seek seek, struct msy_wc_tag *out)
@@ -47,7 +58,7 @@ static meshsync_status versions_read_tag(struct msy_wc_call *call, const char *n
         memcpy(out->name, tag.name, sizeof out->name);
         out->is_ambiguous = tag.clash;
         if (tag.of[0] == '\0') {
-            status = msy_tag_scoped_id(txn, space, &tag, out->digest);
+            status = versions_identify_tag(txn, space, &tag, out);
         }
     }
     msy_node_end_read(txn);

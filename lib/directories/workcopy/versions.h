@@ -50,7 +50,8 @@ struct msy_wc_heads {
 struct msy_wc_tag {
     char name[MSY_WC_NAME_BYTES];
     uint8_t
-        digest[MESHSYNC_DIGEST_BYTES]; /* Equal for all tags of a version. Zeros for an alias. */
+        digest[MESHSYNC_DIGEST_BYTES];   /* Equal for all tags of a version. Zeros for an alias. */
+    char scope[MSY_WC_COLLECTION_BYTES]; /* The collection of a project's path, or "". */
     bool is_ambiguous;
 };
 enum msy_wc_seek { MSY_WC_EXACT, MSY_WC_NEXT, MSY_WC_TARGET /* Follows aliases. */ };
