@@ -196,7 +196,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_share_results", "e2e/test_version_commands", "e2e/test_versions_guide",
         "e2e/test_health", "e2e/test_small_devices", "e2e/test_sql_random", "e2e/test_sql_readers",
         "e2e/test_packs", "e2e/test_storage_races", "e2e/test_old_history",
-        "e2e/test_project_storage",
+        "e2e/test_project_storage", "e2e/test_write_keys",
         "e2e/test_summary", "e2e/test_spares", "python/test_storage_files",
         "e2e/test_relay_links", "python/test_many_members",
         "e2e/test_compressed_envelopes", "e2e/test_resumed_envelopes",
@@ -591,6 +591,7 @@ def kept_vectors():
             compat("kept_sharing", "0.5", targets=(*drivers, *plain("python")),
                    python=tested_python()),
             *(compat(name, targets=drivers) for name in ("kept_defaults", "kept_git")),
+            compat("kept_write_keys", targets=plain("meshnode")),
             *(compat(name, targets=plain("meshnode")) for name in ("kept_flush", "kept_fragments"))]
 
 
@@ -938,6 +939,7 @@ def beyond_check(make):
             *(job for job in python_tests("more", MESHSYNC_KEY_SEEDS="2:60",
                                           MESHSYNC_VERSION_SEEDS="1:16")
               if job.name.endswith(("test_key_histories", "test_versions_model"))),
+            *scripts("e2e", ["test_write_keys"], label="more", arguments=["--all"], timeout_s=1800),
             *scripts("e2e", ["test_pull_faults"], label="more", arguments=["--all"],
                      timeout_s=900),
             *scripts("e2e", ["test_storage_races"], label="more", timeout_s=1800,

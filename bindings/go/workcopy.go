@@ -22,7 +22,7 @@ type PathOptions struct {
 	// Directory is the node's folder. The default is $MESHNODE_DIR, the node that the path last
 	// used, an existing ./meshnode-data, or ~/meshnode-data.
 	Directory   string
-	Key         string        // A read key, which needs no node. The default is $MESHNODE_KEY.
+	Key         string        // A read or write key, which needs no node. The default is $MESHNODE_KEY.
 	Peers       []string      // Addresses to dial besides the known ones.
 	To          string        // The s3:// URL or directory in which Push keeps the versions.
 	Storage     string        // Where this machine finds that storage, if it has moved.

@@ -43,7 +43,7 @@ def many(checks, owner):
     owner.move_recovery_keys()
     doctor = owner.node.run("doctor")
     checks.that(doctor.code == 0 and listed["id"][:8] not in doctor.out, "doctor omits it", doctor)
-    fails(checks, owner.node.run("access", "grant", "d", listed["id"], "writer"), "is a read key")
+    fails(checks, owner.node.run("access", "grant", "d", listed["id"], "writer"), "key for jobs")
 
 
 def several_pins(checks, owner):

@@ -842,7 +842,7 @@ const struct api_case api_cases[] = {
      "meshsync_decision_next meshsync_invite_create meshsync_invite_next meshsync_invite_withdraw",
      case_decide},
     {"meshsync_space_upgrade meshsync_space_upgrade_to meshsync_access_set_name "
-     "meshsync_read_key_create meshsync_read_key_revoke",
+     "meshsync_read_key_create meshsync_write_key_create meshsync_read_key_revoke",
      case_upgrade},
     {"meshsync_space_invite meshsync_ticket_address_at", case_invite},
     {"meshsync_collection_create meshsync_collection_set_priority meshsync_collection_at "

@@ -2,6 +2,7 @@
 /* Cases for api_fixture.h that operate on whole spaces. */
 #include "fault/api_cases.h"
 
+#include <meshsync/write_key.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -226,6 +227,12 @@ meshsync_status case_upgrade(struct api_world *world)
     if (status == MESHSYNC_OK) {
         char text[MESHSYNC_READ_KEY_BYTES_MAX];
         status = meshsync_read_key_create(space, "ci", text, &world->error);
+        if (status == MESHSYNC_OK) {
+            status = meshsync_space_upgrade_to(space, 4, MESHSYNC_UPGRADE_IF_READY, &world->error);
+        }
+        if (status == MESHSYNC_OK) {
+            status = meshsync_write_key_create(space, "ci", text, &world->error);
+        }
     }
     status = status == MESHSYNC_OK ? meshsync_read_key_revoke(space, "ci", &world->error) : status;
     return status == MESHSYNC_OK

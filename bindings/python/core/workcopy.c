@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Wraps workcopy.h, workcopy_read.h and read_key.h. Texts cross as bytes, because paths need not be
- * UTF-8. */
+/* Wraps workcopy.h, workcopy_read.h and write_key.h. Texts cross as bytes, because paths need not
+ * be UTF-8. */
 #include "core.h"
 
-#include <meshsync/read_key.h>
 #include <meshsync/workcopy_read.h>
+#include <meshsync/write_key.h>
 #include <string.h>
 
 #include "signals.h"
@@ -366,23 +366,24 @@ static PyObject *workcopy_close(PyObject *module, PyObject *capsule)
     Py_RETURN_NONE;
 }
 
-/* read_key(space, name, revokes): returns the new key, or "". */
-static PyObject *workcopy_read_key(PyObject *module, PyObject *args)
+/* job_key(space, name, writes, revokes): returns the new key, or "". */
+static PyObject *workcopy_job_key(PyObject *module, PyObject *args)
 {
     char text[MESHSYNC_READ_KEY_BYTES_MAX] = "";
     struct core_space *space = NULL;
     const char *name = NULL;
-    int revokes = 0;
+    int writes = 0, revokes = 0;
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!sp", core.space, &space, &name, &revokes) ||
+    if (!PyArg_ParseTuple(args, "O!spp", core.space, &space, &name, &writes, &revokes) ||
         core_check(space->node) != 0) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status =
-        revokes ? meshsync_read_key_revoke(space->handle, name, &error)
-                : meshsync_read_key_create(space->handle, name, text, &error);
+        revokes  ? meshsync_read_key_revoke(space->handle, name, &error)
+        : writes ? meshsync_write_key_create(space->handle, name, text, &error)
+                 : meshsync_read_key_create(space->handle, name, text, &error);
     core_acquire_gil(space->node, state);
     return status == MESHSYNC_OK ? PyUnicode_FromString(text) : core_raise(status, &error);
 }
@@ -395,7 +396,7 @@ int core_add_workcopy(PyObject *module)
         {"workcopy_list", workcopy_list, METH_VARARGS, NULL},
         {"workcopy_read", workcopy_read, METH_VARARGS, NULL},
         {"workcopy_close", workcopy_close, METH_O, NULL},
-        {"read_key", workcopy_read_key, METH_VARARGS, NULL},
+        {"job_key", workcopy_job_key, METH_VARARGS, NULL},
         {NULL, NULL, 0, NULL},
     };
     return core_add_functions(module, functions);

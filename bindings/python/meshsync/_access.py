@@ -188,8 +188,10 @@ def _time(unix_ms: int | None) -> datetime | None:
 def _access(found: tuple[Any, ...]) -> Access:
     (device, rights, reason, joined_ms, inviter, invited_ms, allowed, words, author, decided_ms,
      level, name, ticket_id, withdrawn) = found
-    return Access(device, _rights(rights),
-                  _REASONS[reason] if reason < len(_REASONS) else "unknown", _time(joined_ms),
+    why = _REASONS[reason] if reason < len(_REASONS) else "unknown"
+    if why == "read key" and rights & _ACTIONS["write"]:
+        why = "write key"
+    return Access(device, _rights(rights), why, _time(joined_ms),
                   inviter if invited_ms else None, _time(invited_ms), allowed, words,
                   author if decided_ms else None, _time(decided_ms), level or None, name,
                   ticket_id if ticket_id.strip("0") else None, withdrawn)

@@ -614,11 +614,15 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
 
     def create_read_key(self, name: str) -> Ticket:
         """Create a secret with which any number of jobs can pull(). They do not become members."""
-        return Ticket(_core.read_key(self, _arguments.text("name", name), False))
+        return Ticket(_core.job_key(self, _arguments.text("name", name), False, False))
+
+    def create_write_key(self, name: str) -> Ticket:
+        """Create a secret with which any number of jobs can pull() and push()."""
+        return Ticket(_core.job_key(self, _arguments.text("name", name), True, False))
 
     def revoke_read_key(self, name: str) -> None:
-        """Revoke all read keys that have this name."""
-        _core.read_key(self, _arguments.text("name", name), True)
+        """Revoke all read keys and write keys that have this name."""
+        _core.job_key(self, _arguments.text("name", name), False, True)
 
     def leave(self, *, erase: bool = False, force: bool = False) -> None:
         """Stop syncing the space. The local data is kept unless `erase` is true.

@@ -139,21 +139,21 @@ def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None,
 def push(path: LocalPath, *, to: LocalPath | None = ..., tag: str | None = ...,
          message: str | None = ..., only: str | Sequence[str] | None = ..., force: bool = ...,
          detach: bool = ..., copy_links: bool = ..., approve: bool = ...,
-         replace_unpulled: bool = ..., node: Node | LocalPath | None = ...,
+         replace_unpulled: bool = ..., key: str | None = ..., node: Node | LocalPath | None = ...,
          peers: str | Sequence[str] = ..., offline: bool = ..., timeout: float | None = ...,
          storage: LocalPath | None = ..., progress: Reporter = ...) -> PathReport: ...
 @overload
 def push(path: None = ..., *, to: LocalPath | None = ..., tag: str | None = ...,
          message: str | None = ..., only: str | Sequence[str] | None = ..., force: bool = ...,
          detach: bool = ..., copy_links: bool = ..., approve: bool = ...,
-         replace_unpulled: bool = ..., node: Node | LocalPath | None = ...,
+         replace_unpulled: bool = ..., key: str | None = ..., node: Node | LocalPath | None = ...,
          peers: str | Sequence[str] = ..., offline: bool = ..., timeout: float | None = ...,
          storage: LocalPath | None = ..., progress: Reporter = ...) -> list[PathReport]: ...
 def push(path: LocalPath | None = None, *, to: LocalPath | None = None, tag: str | None = None,
          message: str | None = None,
          only: str | Sequence[str] | None = None, force: bool = False, detach: bool = False,
          copy_links: bool = False, approve: bool = False, replace_unpulled: bool = False,
-         node: Node | LocalPath | None = None,
+         key: str | None = None, node: Node | LocalPath | None = None,
          peers: str | Sequence[str] = (), offline: bool = False, timeout: float | None = None,
          storage: LocalPath | None = None,
          progress: Reporter = False) -> PathReport | list[PathReport]:
@@ -174,6 +174,7 @@ def push(path: LocalPath | None = None, *, to: LocalPath | None = None, tag: str
         copy_links: Record the targets of links that lead out of the path.
         approve: Include Git LFS pointers, and files that a pulled .meshignore has stopped ignoring.
         replace_unpulled: Replace files that a partial copy has not pulled.
+        key: A write key, which needs no node. The default is $MESHNODE_KEY.
         node: An open node, or its folder. The default is $MESHNODE_DIR, the node that the path last
             used, an existing ./meshnode-data, or ~/meshnode-data.
         peers: Addresses to dial besides the known ones.
@@ -190,7 +191,7 @@ def push(path: LocalPath | None = None, *, to: LocalPath | None = None, tag: str
     reports = _call("push", path, node, tag=tag, message=message, only=only, force=force,
                     detach=detach, copy_links=copy_links, approve=approve,
                     replace_unpulled=replace_unpulled, peers=peers, to=to, storage=storage,
-                    offline=offline, timeout=timeout, progress=progress)
+                    key=key, offline=offline, timeout=timeout, progress=progress)
     return reports if path is None else reports[0]
 
 
@@ -224,7 +225,7 @@ def pull(path: LocalPath | None = None, *, at: str | None = None,
         force: Discard local changes.
         merge: Keep local changes, and merge by file. In Git, that is the default.
         allow_erased: Accept that erased files are missing.
-        key: A read key, which needs no node. The default is $MESHNODE_KEY.
+        key: A read key or a write key, which needs no node. The default is $MESHNODE_KEY.
 
     Raises:
         Conflict: Unpushed work would be lost. The error's `reports` list the files.

@@ -95,6 +95,14 @@ def test_a_colleague_and_a_job():
         with pytest.raises(ms.Refused):
             ms.pull("job", key=key, only="**")
 
+        key = space.create_write_key("trainer")
+        assert "write key" in [member.reason for member in space.access()]
+        ms.pull("job", key=key, only="**")
+        Path("job/result").write_bytes(b"r" * 3000)
+        assert ms.push("job", key=key).copies == 1
+        ms.pull("d", at="main", node=node)
+        assert tree("d") == tree("job")
+
 
 def test_an_encrypted_node():
     with ms.open("node", secret="ab" * 32, encrypt=True, cost="minimal") as node:

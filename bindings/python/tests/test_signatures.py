@@ -230,6 +230,7 @@ CALLS = {
                            progress=False),
     "prune": lambda w: dict(w.pushed | REMOTE, keep=1, dry_run=False, grace=0),
     "Space.create_read_key": lambda w: dict(name="ci"),
+    "Space.create_write_key": lambda w: dict(name="ci"),
     "Space.revoke_read_key": lambda w: w.Space.create_read_key("ci") and dict(name="ci"),
     "Node.budget": lambda w: w.task_settings and dict(name="b"),
     "Node.set_budget": lambda w: dict(name="b", epsilon=1.0, delta=1e-6, spent=0.5),

@@ -26,7 +26,7 @@ pub struct Options<'a> {
     /// The node's folder. The default is `$MESHNODE_DIR`, the node that the path last used, an
     /// existing `./meshnode-data`, or `~/meshnode-data`.
     pub directory: Option<&'a Path>,
-    /// A read key, which needs no node. The default is `$MESHNODE_KEY`.
+    /// A read key or a write key, which needs no node. The default is `$MESHNODE_KEY`.
     pub key: Option<&'a str>,
     /// Addresses to dial besides the known ones.
     pub peers: &'a [&'a str],

@@ -8,6 +8,7 @@
 #include "access/recipients.h"
 #include "access/rules_invitation.h"
 #include "access/suspended_ticket.h"
+#include "access/write_key.h"
 
 static int audience_order(const void *a, const void *b)
 {
@@ -61,11 +62,14 @@ static meshsync_status audience_add_device(struct msy_audience *audience, struct
 {
     const struct perms_device *device = &perms->answers[index];
     const struct msy_rules_why why = msy_rules_why(perms->rules, index);
+    const bool is_key = msy_perms_key_grant(perms, device) != 0;
+    /* A write key writes to the storage like a member, but nobody awaits its acknowledgements. */
     struct msy_party party = {
         .is_excluded = !device->now.member,
-        .is_read_key = msy_perms_key_grant(perms, device) != 0,
+        .is_read_key =
+            is_key && msy_perms_write_key(perms, perms->devices[index]) == MSY_WRITE_KEY_NONE,
         .may_write = (device->now.actions & (MSY_ACTION_WRITE | MSY_ACTION_TAG)) != 0 &&
-                     index != perms->recovery};
+                     index != perms->recovery && !is_key};
     memcpy(party.key, perms->devices[index], sizeof party.key);
     if (party.is_excluded && !msy_recipient_is_former(perms, party.key)) {
         return MESHSYNC_OK;

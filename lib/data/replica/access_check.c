@@ -170,13 +170,26 @@ static meshsync_status check_upgrade(const struct msy_commit *at, meshsync_error
                      row->name);
 }
 
+/* The node of a key is temporary, so it writes none of the records that a member keeps up. */
+static bool check_key_may(uint32_t actions, const struct msy_intent *intent)
+{
+    return (actions & MSY_ACTION_WRITE) != 0 &&
+           (intent->collection.len > 0 || msy_control_is(intent->path, "schema") ||
+            msy_control_is(intent->path, "merge") ||
+            (msy_control_is(intent->path, "tag") && intent->type != MSY_INTENT_DELETE));
+}
+
 meshsync_status msy_permit_check(const struct msy_commit *at, const struct msy_intent *intent,
                                  meshsync_error *error)
 {
     const uint32_t actions = at->rights.member ? at->rights.actions : 0;
     const bool control = intent->collection.len == 0;
-    if (at->rights.read_key) {
-        return msy_fail(error, MESHSYNC_E_REFUSED, "a read key cannot write; ask for a ticket");
+    if (at->rights.read_key && !check_key_may(actions, intent)) {
+        return msy_fail(error, MESHSYNC_E_REFUSED, "%s",
+                        !at->rights.member ? "the key was revoked; ask for a new one"
+                        : (actions & MSY_ACTION_WRITE) != 0
+                            ? "a write key can only push"
+                            : "a read key cannot write; ask for a ticket");
     }
     if (!control && actions == MSY_ACTIONS_ALL) {
         return at->unadmitted && !at->space->warned ? check_warn(at) : MESHSYNC_OK;

@@ -15,6 +15,7 @@
 #include "replica/delete_guard.h"
 #include "replica/intent.h"
 #include "replica/intent_exact.h"
+#include "replica/key_epoch.h"
 #include "replica/stale_reads.h"
 #include "replica/supersede.h"
 #include "replica/ttl_late_policy.h"
@@ -358,12 +359,15 @@ static meshsync_status commit_heads(struct msy_replica *replica, struct msy_spac
                                     struct msy_change_header *header)
 {
     const bool looks = space->ahead_hlc > header->hlc;
+    const uint8_t *before = header->seq > 1           ? header->prev
+                            : header->has_predecessor ? header->predecessor.hash
+                                                      : NULL;
     uint64_t ahead_hlc = 0;
     meshsync_status status = MESHSYNC_OK;
     header->heads_count = 0;
     for (uint32_t i = 0; i < space->heads.count && status == MESHSYNC_OK; i++) {
         struct msy_tip head = space->heads.tips[i];
-        bool own = space->has_own && memcmp(head.hash, space->own.last.hash, sizeof head.hash) == 0;
+        bool own = before != NULL && memcmp(head.hash, before, sizeof head.hash) == 0;
         uint32_t at = header->heads_count;
         uint64_t stamp = 0;
         if (looks && !own) {
@@ -423,7 +427,9 @@ static meshsync_status commit_identify(struct msy_replica *replica,
     header->ordinal = space->own.ordinal + MSY_EPOCH_ORDINAL_STEP;
     header->has_predecessor = space->has_own;
     header->predecessor = space->own.last;
-    return commit_choose_tag(replica, space->number);
+    const meshsync_status status =
+        space->has_own ? MESHSYNC_OK : msy_key_epoch_continue(replica, space, header);
+    return status == MESHSYNC_OK ? commit_choose_tag(replica, space->number) : status;
 }
 
 /* Notes the change of a local space at `lsn`, so that the statistics can leave it out. */

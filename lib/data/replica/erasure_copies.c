@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Finds copies of erased values, and commits a second erasure that removes the copies. A copy
- * arises when one node restores a value with an undo while another node erases the value. */
+ * arises when one node restores a value with an undo while another node erases the value. The
+ * concurrent write of a job counts as one too, because no node remains that could withdraw it. */
 #include "replica/erasure_copies.h"
 
+#include "access/write_key.h"
 #include "replica/access_required_rights.h"
 #include "replica/access_track.h"
 #include "replica/access_update.h"
@@ -26,7 +28,9 @@ struct copies {
     uint32_t marks_count;            /* Exceeds undo->ops_count if compaction has dropped ops. */
     struct msy_vector vector;        /* Version vector of the current CLEAR. */
     struct msy_request request;
-    bool erased; /* True if the space has an erasure. */
+    bool erased;      /* True if the space has an erasure. */
+    bool is_job;      /* `undo` is a job's change instead. */
+    char checked[17]; /* Its MSY_WRITE_KEY_NOTE. */
 };
 
 static meshsync_status copies_covered(const struct copies *at, const struct msy_ref *ref, bool *is)
@@ -83,6 +87,19 @@ static meshsync_status copies_trace(struct copies *at, const struct msy_pathlog_
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
 }
 
+/* Sets *is if the erasure at `lsn` is later than all that the current job has checked. */
+static meshsync_status copies_is_unchecked(const struct copies *at, uint64_t lsn, bool *is)
+{
+    uint64_t hlc = 0;
+    uint8_t bytes[sizeof hlc];
+    char text[sizeof at->checked];
+    const meshsync_status status = msy_control_timestamp(at->replica->txn, lsn, &hlc);
+    msy_put_be64(bytes, hlc);
+    msy_hex_encode(text, bytes, sizeof bytes);
+    *is = status == MESHSYNC_OK && strcmp(text, at->checked) > 0;
+    return status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+}
+
 /* Compares one op of an erasure with the current undo. Sets COPIES_* flags on each restored value
  * that the op affects. */
 static meshsync_status copies_mark(struct copies *at, const struct msy_pathlog_change *erasure,
@@ -110,10 +127,16 @@ static meshsync_status copies_mark(struct copies *at, const struct msy_pathlog_c
     if (status == MESHSYNC_OK && count > 0) {
         status = copies_covered(at, &self, &covered);
     }
+    bool is_unchecked = false;
+    if (status == MESHSYNC_OK && count > 0 && at->is_job) {
+        status = copies_is_unchecked(at, erasure->lsn, &is_unchecked);
+    }
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         bool erased = false;
         msy_pathlog_read(at->undo, &ops[i], &said);
-        if (said.kind == MSY_OP_VALUE && !covered) {
+        if (said.kind == MSY_OP_VALUE && at->is_job) {
+            erased = is_unchecked;
+        } else if (said.kind == MSY_OP_VALUE && !covered) {
             status = copies_trace(at, &ops[i], &erased);
         }
         at->marks[ops[i].index] |= covered ? COPIES_COVERED : erased ? COPIES_ERASED : 0;
@@ -255,6 +278,25 @@ static meshsync_status copies_reach(struct copies *at, uint64_t *from)
     return status;
 }
 
+/* Sets *may if the change at `lsn` is an undo or a job's, and sets `is_job` and `checked`. */
+static meshsync_status copies_classify(struct copies *at, uint64_t lsn, bool *may)
+{
+    struct msy_change_header *header = &at->replica->scratch_header;
+    meshsync_bytes note = {NULL, 0};
+    header->meta = note; /* It stays empty for a change of another space. */
+    const meshsync_status status =
+        msy_undo_note_at(at->replica->txn, at->space->number, lsn, header, &note);
+    *may = note.data != NULL;
+    at->is_job = status == MESHSYNC_OK && !*may && (at->powers & MSY_POWER_POLICY) != 0 &&
+                 msy_note_find(header->meta, MSY_WRITE_KEY_NOTE, &note) &&
+                 note.len == sizeof at->checked - 1;
+    if (at->is_job) {
+        memcpy(at->checked, note.data, note.len);
+    }
+    *may = *may || at->is_job;
+    return status;
+}
+
 static meshsync_status copies_run(struct copies *at)
 {
     struct msy_replica *replica = at->replica;
@@ -272,13 +314,12 @@ static meshsync_status copies_run(struct copies *at)
     const uint32_t mark = msy_store_mark(replica->txn);
     for (; lsn <= last && status == MESHSYNC_OK && (at->powers & MSY_ACTION_DELETE) != 0; lsn++) {
         msy_store_release(replica->txn, mark);
-        meshsync_bytes note = {NULL, 0};
+        bool may_copy = false;
         status = msy_history_skip_hole(replica->txn, &lsn);
         if (status == MESHSYNC_OK && lsn <= last) {
-            status =
-                msy_undo_note_at(replica->txn, space->number, lsn, &replica->scratch_header, &note);
+            status = copies_classify(at, lsn, &may_copy);
         }
-        if (status == MESHSYNC_OK && note.data != NULL) {
+        if (status == MESHSYNC_OK && may_copy) {
             if (space->row.version == 1 && replica->ticking->last_ms != 0) {
                 space->erasure_hold_ms = replica->now_ms + MSY_COPIES_HOLD_MS;
             }

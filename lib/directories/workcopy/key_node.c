@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Chooses a read key, and opens and syncs its temporary node. No message quotes a key. */
+/* Chooses a key, and opens and syncs its temporary node. No message quotes a key. */
 #include "workcopy/key_node.h"
 
 #include <stdio.h>
@@ -33,6 +33,7 @@ struct msy_key_folder {
     meshsync_space *space; /* The object behind the handle. */
     uint64_t doubted_ms;   /* Since when all sources that answer have refused the key, or 0. */
     uint64_t passed_ms;    /* When a check last found no fault. */
+    const char *kind;      /* "read" or "write", for messages. */
     char path[80];
 };
 
@@ -46,6 +47,27 @@ const char *msy_key_text(const char *given)
 {
     const char *text = given != NULL ? given : getenv("MESHNODE_KEY");
     return text != NULL && text[strspn(text, MSY_KEY_SEPARATORS)] != '\0' ? text : NULL;
+}
+
+/* The rights in a key's text only guide the choice among keys. Its grant decides. */
+static bool key_suits(const struct msy_ticket *key, const uint8_t *space_id, bool writes)
+{
+    return (space_id == NULL || memcmp(key->space, space_id, sizeof key->space) == 0) &&
+           (!writes || (key->role & MESHSYNC_ACTION_WRITE) != 0);
+}
+
+bool msy_key_may_write(const char *keys, const uint8_t *space_id)
+{
+    struct msy_ticket key;
+    bool may = false;
+    for (const char *at = keys;
+         at != NULL && !may && *(at += strspn(at, MSY_KEY_SEPARATORS)) != '\0';
+         at += strcspn(at, MSY_KEY_SEPARATORS)) {
+        may = msy_read_key_decode(at, strcspn(at, MSY_KEY_SEPARATORS), &key, NULL) == MESHSYNC_OK &&
+              key_suits(&key, space_id, true);
+    }
+    msy_ticket_wipe(&key);
+    return may;
 }
 
 /* Checks all keys, and decodes the one with this index among those for the space. */
@@ -64,9 +86,7 @@ static meshsync_status key_choose(const struct msy_key_request *request, uint32_
                             request->keys == msy_key_text(NULL) ? " in MESHNODE_KEY" : "",
                             cause.message);
         }
-        if ((request->space_id == NULL ||
-             memcmp(own->key.space, request->space_id, sizeof own->key.space) == 0) &&
-            matches++ == index) {
+        if (key_suits(&own->key, request->space_id, request->writes) && matches++ == index) {
             chosen = at;
         }
     }
@@ -147,14 +167,14 @@ static meshsync_status key_connect(const struct msy_key_request *request,
                                    struct msy_key_node *opened, meshsync_error *error)
 {
     const struct msy_ticket *key = &opened->folder->key;
-    if (!opened->has_peers) {
+    if (!opened->has_peers || (opened->writes && opened->has_read_storage)) {
         return opened->has_read_storage
                    ? MESHSYNC_OK
                    : msy_fail(
                          error, MESHSYNC_E_UNREACHABLE,
-                         "neither the read key nor the pin of '%s' has an address; give that of a "
+                         "neither the %s key nor the pin of '%s' has an address; give that of a "
                          "machine that shares it as a peer",
-                         opened->folder->path);
+                         opened->folder->kind, opened->folder->path);
     }
     meshsync_status status = meshsync_node_start(opened->node, error);
     opened->is_started = status == MESHSYNC_OK;
@@ -210,8 +230,8 @@ static meshsync_status key_check(const struct msy_key_node *opened, struct key_s
     const meshsync_status status = meshsync_space_refusal(opened->space, &refusal, error);
     if (status == MESHSYNC_OK && refusal.reason >= MESHSYNC_REFUSAL_INVITER) {
         return msy_fail(error, MESHSYNC_E_REFUSED,
-                        "the read key for '%s' was revoked; ask the path's owner for a new one",
-                        own->path);
+                        "the %s key for '%s' was revoked; ask the path's owner for a new one",
+                        own->kind, own->path);
     }
     key_survey(opened, sources);
     if (opened->has_read_storage || sources->is_served || sources->is_full ||
@@ -220,11 +240,11 @@ static meshsync_status key_check(const struct msy_key_node *opened, struct key_s
     } else if (own->doubted_ms == 0) {
         own->doubted_ms = now_ms;
     } else if (now_ms - own->doubted_ms >= KEY_DOUBT_MS) {
-        return msy_fail(
-            error, MESHSYNC_E_REFUSED,
-            "the read key for '%s' %s; let the key's creator sync, or ask for a new key", own->path,
-            sources->is_unlisted ? "was revoked, or has not reached the relay"
-                                 : "is unknown to the machines that answered");
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "the %s key for '%s' %s; let the key's creator sync, or ask for a new key",
+                        own->kind, own->path,
+                        sources->is_unlisted ? "was revoked, or has not reached the relay"
+                                             : "is unknown to the machines that answered");
     }
     own->passed_ms = now_ms;
     return status;
@@ -353,6 +373,9 @@ static meshsync_status key_try(const struct msy_key_request *request, uint32_t i
     own->place.lock_fd = -1;
     msy_text_escape(request->path != NULL ? request->path : "", own->path, sizeof own->path);
     meshsync_status status = key_choose(request, index, own, error);
+    own->kind = key_suits(&own->key, NULL, true) ? "write" : "read";
+    own->key.role = 0; /* A join would take it for the limit of a ticket. */
+    out->writes = request->writes;
     if (own->path[0] == '\0') {
         msy_text_escape(own->key.name, own->path, sizeof own->path);
     }
@@ -385,7 +408,7 @@ meshsync_status msy_key_node_open(const struct msy_key_request *request, struct 
         status = result;
         last = cause;
     }
-    return msy_check_forward(status, &last, "using a read key", error);
+    return msy_check_forward(status, &last, "using a key", error);
 }
 
 void msy_key_node_close(struct msy_key_node *opened)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens a temporary node from a read key. The node neither listens nor writes. */
+/* Opens a temporary node from a read key or a write key. The node does not listen. */
 #ifndef MSY_WORKCOPY_KEY_NODE_H
 #define MSY_WORKCOPY_KEY_NODE_H
 
@@ -28,6 +28,7 @@ struct msy_key_request {
      * success ends the opening, with a node that has no changes. `url` may be NULL. */
     meshsync_status (*shortcut)(void *user, const char *url, meshsync_error *error);
     void *user;
+    bool writes; /* For a push, which ignores read keys. */
 };
 
 struct msy_key_node {
@@ -37,10 +38,15 @@ struct msy_key_node {
     bool has_peers; /* The key or the request has an address or a relay. */
     bool is_started, has_read_storage, took_shortcut;
     meshsync_error storage_problem;
+    bool writes;          /* As in the request. The following are for key_push.h. */
+    uint64_t erased_hlc;  /* The path's last erasure when the push began, or 0. */
+    uint32_t erased_keys; /* The number of its erased files at that time. */
 };
 
 /* Returns `given`, or else $MESHNODE_KEY, or NULL if that is unset or blank. */
 const char *msy_key_text(const char *given);
+/* True if `keys`, which may be NULL, has a write key for the space, or for NULL any write key. */
+bool msy_key_may_write(const char *keys, const uint8_t *space_id);
 /* Opens the node, and syncs it with the storage or a peer. Returns E_NOT_FOUND if no key is for
  * the space, and E_REFUSED if the key is revoked. Also deletes the nodes of killed processes. */
 meshsync_status msy_key_node_open(const struct msy_key_request *request, struct msy_key_node *out,

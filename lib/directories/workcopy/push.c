@@ -19,6 +19,7 @@
 #include "node/node.h"
 #include "secure/crypto.h"
 #include "workcopy/all_pins.h"
+#include "workcopy/key_push.h"
 #include "workcopy/manifest.h"
 #include "workcopy/merge.h"
 #include "workcopy/new_space.h"
@@ -149,7 +150,7 @@ static meshsync_status push_check_tier(struct msy_wc_call *call)
 /* Sets *is_new for a new path of a project. Leaves call->space NULL for a new data set. */
 static meshsync_status push_open_space(struct msy_wc_call *call, bool *is_new)
 {
-    const uint32_t access = MSY_WC_WRITES;
+    const uint32_t access = MSY_WC_WRITES | MSY_WC_PUSHES;
     const struct msy_wc_state *state = &call->record.state;
     const bool has_pin = call->pin_error.status != MESHSYNC_E_NOT_FOUND;
     const bool is_partial = state->only[0] != '\0';
@@ -203,6 +204,7 @@ static meshsync_status push_open(struct msy_wc_push *push)
     status = status == MESHSYNC_OK ? push_check_space(call) : status;
     status =
         status == MESHSYNC_OK && push->adds_path ? msy_wc_push_choose_collection(call) : status;
+    status = status == MESHSYNC_OK ? msy_wc_job_begin(call) : status;
     status = status == MESHSYNC_OK ? msy_wc_push_check_to(call) : status;
     status = status == MESHSYNC_OK ? push_check_tier(call) : status;
     status = status == MESHSYNC_OK ? msy_wc_storage_attach(call) : status;
@@ -230,7 +232,9 @@ static meshsync_status push_save_record(struct msy_wc_call *call)
 static meshsync_status push_create(struct msy_wc_call *call)
 {
     char name[MSY_WC_NAME_BYTES];
-    meshsync_status status = msy_wc_open_node(call, MSY_WC_WRITES | MSY_WC_CREATES);
+    meshsync_status status = msy_wc_job_refuse_creation(call);
+    status =
+        status == MESHSYNC_OK ? msy_wc_open_node(call, MSY_WC_WRITES | MSY_WC_CREATES) : status;
     status = status == MESHSYNC_OK ? push_check_tier(call) : status;
     if (status == MESHSYNC_OK) {
         const struct msy_wc_new_space wanted = {
@@ -247,7 +251,8 @@ static meshsync_status push_advance_base(struct msy_wc_call *call)
     struct msy_wc_state *state = &call->record.state;
     state->base = state->pushing;
     memset(state->merged, 0, sizeof state->merged);
-    return push_save_record(call);
+    /* An undelivered version ends with a job's node, and must not stay the base of its files. */
+    return call->key.writes ? MESHSYNC_OK : push_save_record(call);
 }
 
 static meshsync_status push_restock(void *user)
@@ -269,7 +274,7 @@ static meshsync_status push_deliver(struct msy_wc_push *push, bool is_required)
     const struct msy_wc_delivery delivery = {&push->base,       &push->files, is_required,
                                              push->has_backlog, push_restock, push,
                                              &push->others};
-    return msy_wc_deliver(push->call, &delivery);
+    return msy_wc_job_deliver(push, delivery);
 }
 
 /* The pin may have changed since the last pull. Adds a note if the push has replaced a pin

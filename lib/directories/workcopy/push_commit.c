@@ -5,6 +5,7 @@
 #include "folder/names.h"
 #include "secure/crypto.h"
 #include "storage/packs.h"
+#include "workcopy/key_push.h"
 #include "workcopy/manifest.h"
 #include "workcopy/push.h"
 
@@ -52,6 +53,7 @@ static meshsync_status commit_write(struct commit_pass *pass, meshsync_bytes key
     if (pass->txn == NULL &&
         (status = meshsync_txn_begin(pass->call->space, &pass->txn, error)) == MESHSYNC_OK) {
         status = meshsync_txn_set_ttl(pass->txn, MESHSYNC_TTL_NONE, error);
+        status = status == MESHSYNC_OK ? msy_wc_job_annotate(pass->call, pass->txn) : status;
     }
     if (status == MESHSYNC_OK && entry != NULL) {
         msy_wc_entry_reference(entry, &reference);
@@ -139,7 +141,7 @@ meshsync_status msy_wc_push_commit(struct msy_wc_push *push)
     MSY_ASSERT(packs == NULL || msy_packs_are_flushed(packs));
     struct msy_wc_call *call = push->call;
     struct commit_pass pass = {.call = call, .files = &push->files, .differs = true};
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = msy_wc_job_check(call); /* Its epoch then follows the latest job's. */
     msy_buf_init(&pass.value, call->alloc, MSY_REFERENCE_BYTES_MAX);
     msy_wc_phase(call, MESHSYNC_WORKCOPY_RECORDING);
     call->progress.total_files = push->files.count;
@@ -182,15 +184,17 @@ meshsync_status msy_wc_push_publish(struct msy_wc_push *push)
          NULL},
         {MSY_VERSIONS_COLLECTION, msy_key_name(head), meshsync_value_string(id),
          seen.context.len > 0 ? &seen : NULL}};
-    const struct msy_tag_publication publication = {.name = id,
-                                                    .version = version->token,
-                                                    .note = version->message,
-                                                    .scope = call->collection,
-                                                    .second_name =
-                                                        version->tag[0] != '\0' ? tag : NULL,
-                                                    .alias = version->is_detached ? NULL : alias,
-                                                    .records = records,
-                                                    .records_count = version->is_detached ? 1 : 2};
+    const bool has_names = !msy_wc_job_names_later(call);
+    const bool is_main = has_names && !version->is_detached;
+    const struct msy_tag_publication publication = {
+        .name = id,
+        .version = version->token,
+        .note = version->message,
+        .scope = call->collection,
+        .second_name = has_names && version->tag[0] != '\0' ? tag : NULL,
+        .alias = is_main ? alias : NULL,
+        .records = records,
+        .records_count = is_main ? 2 : 1};
     if (status == MESHSYNC_OK) {
         status = msy_tag_publish(call->space, &publication, NULL, call->error);
     }

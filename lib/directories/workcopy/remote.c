@@ -517,7 +517,7 @@ static meshsync_status remote_await_member(struct msy_wc_call *call,
         }
         return status;
     }
-    return status == MESHSYNC_OK ? remote_await_handover(call) : status;
+    return status == MESHSYNC_OK && !call->key.writes ? remote_await_handover(call) : status;
 }
 
 static meshsync_status remote_await_relay(struct msy_wc_call *call)
@@ -559,7 +559,7 @@ meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_del
         }
         msy_wc_announce(call);
     } else if (call->is_online) {
-        status = remote_await_relay(call);
+        status = call->key.writes ? status : remote_await_relay(call);
         if (status != MESHSYNC_OK && status != MESHSYNC_E_CANCELLED) {
             holder = "another machine";
             status = remote_await_member(call, delivery);

@@ -271,7 +271,8 @@ meshsync_status msy_wc_open_key(struct msy_wc_call *call, const char *keys, cons
                                             .timeout_ms = call->options.timeout_ms,
                                             .tick = session_tick,
                                             .shortcut = call->shortcut,
-                                            .user = call};
+                                            .user = call,
+                                            .writes = call->key.writes};
     msy_wc_phase(call, MESHSYNC_WORKCOPY_CONNECTING);
     const meshsync_status status = msy_key_node_open(&request, &call->key, call->error);
     msy_free(call->alloc, peers, (count + 1) * sizeof *peers);
@@ -295,12 +296,15 @@ meshsync_status msy_wc_open_space(struct msy_wc_call *call, uint32_t access)
         return msy_fail(call->error, MESHSYNC_E_NOT_FOUND,
                         "%s has no pin: push it first, or clone it with a ticket", call->shown);
     }
-    const bool uses_key = (access & MSY_WC_USES_KEY) != 0 && call->node == NULL &&
+    const bool may_write = msy_key_may_write(msy_key_text(call->options.key), id);
+    const bool pushes = (access & MSY_WC_PUSHES) != 0 && may_write;
+    const bool uses_key = ((access & MSY_WC_USES_KEY) != 0 || pushes) && call->node == NULL &&
                           (call->options.node == NULL || call->options.key != NULL) &&
                           !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE);
     const char *keys = uses_key ? msy_key_text(call->options.key) : NULL;
+    call->key.writes = uses_key && pushes;
     meshsync_status status = keys != NULL ? msy_wc_open_key(call, keys, id) : MESHSYNC_E_NOT_FOUND;
-    if (status != MESHSYNC_E_NOT_FOUND) {
+    if (status != MESHSYNC_E_NOT_FOUND || (uses_key && pushes)) {
         return status;
     }
     const meshsync_error key_error = *call->error;
@@ -316,7 +320,10 @@ meshsync_status msy_wc_open_space(struct msy_wc_call *call, uint32_t access)
     if ((access & MSY_WC_USES_KEY) == 0 && (access & MSY_WC_WRITES) != 0 &&
         msy_key_text(call->options.key) != NULL) {
         return msy_fail(call->error, MESHSYNC_E_REFUSED,
-                        "a read key cannot change %s: clone it with a ticket that allows writing",
+                        may_write ? "a write key can only pull %s, and push it while online: clone "
+                                    "it with a ticket that allows writing"
+                                  : "a read key cannot change %s: use a write key for it, or clone "
+                                    "it with a ticket that allows writing",
                         call->shown);
     }
     if (keys != NULL) {

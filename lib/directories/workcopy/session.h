@@ -109,6 +109,7 @@ enum msy_wc_access {
     MSY_WC_WRITES = 1,   /* Also needed to sync. Owns the node, or attaches to its owner. */
     MSY_WC_CREATES = 2,  /* With WRITES: creates a missing node. */
     MSY_WC_OR_READS = 8, /* With WRITES: reads instead of waiting or failing. */
+    MSY_WC_PUSHES = 16,  /* msy_wc_open_space(): prefers a write key, if one is set. */
     MSY_WC_USES_KEY = 4  /* msy_wc_open_space(): prefers a read key, if one is set. */
 };
 enum { MSY_WC_BROWSES = MSY_WC_WRITES | MSY_WC_OR_READS | MSY_WC_USES_KEY };

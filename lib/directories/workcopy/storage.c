@@ -21,6 +21,7 @@
 #include "storage/spare.h"
 #include "storage/state.h"
 #include "storage/storage_time.h"
+#include "workcopy/key_push.h"
 #include "workcopy/manifest.h"
 #include "workcopy/report.h"
 #include "workcopy/revive.h"
@@ -58,7 +59,7 @@ meshsync_status msy_wc_storage_read(struct msy_wc_call *call)
     struct msy_wc_storage *storage = &call->storage;
     const meshsync_content_options options = storage_options(call);
     meshsync_space *space = NULL;
-    if (call->node == NULL || call->key.node != NULL || storage->is_read ||
+    if (call->node == NULL || (call->key.node != NULL && !call->key.writes) || storage->is_read ||
         storage->problem.status != MESHSYNC_OK ||
         msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE)) {
         return MESHSYNC_OK;
@@ -126,14 +127,16 @@ meshsync_status msy_wc_storage_check_latest(struct msy_wc_call *call)
                : msy_wc_storage_fail(call);
 }
 
-/* A whole visit uploads files before the changes that name them, and carries out erasures. */
+/* A whole visit uploads files before the changes that name them, and carries out erasures. A job
+ * has no files but those that it has uploaded. */
 static meshsync_status storage_publish(struct msy_wc_call *call)
 {
     MSY_ASSERT(msy_packs_are_flushed(call->storage.packs));
     meshsync_storage_info info = {.size = sizeof info};
     const meshsync_status status = meshsync_storage_get(call->space, &info, call->error);
     return status != MESHSYNC_OK ? status
-           : info.unsent_changes > 0 || info.erasure_pending != 0 || msy_wc_has_backlog(call)
+           : !call->key.writes && (info.unsent_changes > 0 || info.erasure_pending != 0 ||
+                                   msy_wc_has_backlog(call))
                ? msy_storage_visit(call->storage.session, call->error)
                : msy_storage_write(call->storage.session, call->error);
 }
@@ -299,8 +302,14 @@ meshsync_status msy_wc_storage_prepare(struct msy_wc_call *call)
         return MESHSYNC_OK;
     }
     call->storage.is_prepared = true;
-    const meshsync_status status = msy_storage_prepare(call->storage.session, call->error);
-    return status == MESHSYNC_OK ? msy_packs_refresh(call->storage.packs) : status;
+    meshsync_status status = msy_storage_prepare(call->storage.session, call->error);
+    status = status == MESHSYNC_OK ? msy_packs_refresh(call->storage.packs) : status;
+    if (status != MESHSYNC_OK || !call->key.writes) {
+        return status;
+    }
+    /* An erasure reaches the log before it deletes a pack, so a job never replaces such a file. */
+    status = msy_wc_job_check(call);
+    return status == MESHSYNC_OK ? msy_storage_prepare(call->storage.session, call->error) : status;
 }
 
 static meshsync_status storage_stamp_add(void *stamp, const char *name, uint64_t bytes)

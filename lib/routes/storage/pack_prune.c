@@ -110,7 +110,8 @@ static bool pack_is_wasteful(struct pack_pruner *pruner, const struct msy_pack *
         return has_garbage &&
                (pack->erasures == 0 || pack->erasures != pruner->packs->storage->erasures);
     }
-    if (bytes < pack->data_bytes / PACK_GARBAGE_SHARE) {
+    /* No erasure waits for a job, so a killed one may have left an erased file in such a pack. */
+    if (bytes < pack->data_bytes / PACK_GARBAGE_SHARE && pack->erasures >= pruner->erasures) {
         return false;
     }
     const bool is_young =

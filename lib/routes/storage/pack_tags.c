@@ -106,6 +106,13 @@ static meshsync_status promise_add(struct promise_check *check, struct msy_store
     if (status != MESHSYNC_OK || memcmp(device, space->node->id, sizeof device) != 0) {
         return status;
     }
+    struct msy_record record;
+    /* Other jobs with the same key answer for their own tags. */
+    if (space->node->is_read_key &&
+        ((status = msy_history_record_head(txn, tag->lsn, &record)) != MESHSYNC_OK ||
+         (record.flags & MSY_RECORD_LOCAL) == 0)) {
+        return status;
+    }
     if (tag->lsn > check->last_lsn &&
         (status = promise_note_last(check, txn, tag->lsn)) != MESHSYNC_OK) {
         return status;

@@ -43,7 +43,8 @@ static meshsync_status state_judge(struct msy_storage *storage)
     const struct msy_relay_view *view = &state->view;
     const meshsync_node *node = storage->space->node;
     storage->erasures = view->erasures;
-    storage->may_write = view->member && !node->is_read_key;
+    /* Only a push opens such a session with a key, and only with a write key. */
+    storage->may_write = view->member && (!node->is_read_key || state->is_workcopy);
     storage->may_delete =
         storage->may_write && msy_relay_view_may(view, node->id, MSY_RELAY_REDACTS);
     const meshsync_status status = msy_access_row(view->log.txn, view->log.space, &state->row);

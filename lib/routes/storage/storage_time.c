@@ -40,8 +40,9 @@ meshsync_status msy_storage_time_read(struct msy_storage *storage, meshsync_erro
     const uint64_t tolerance_ms = node->options.clock_ahead_ms_max;
     int64_t offset_ms = 0;
     uint64_t last_ms = 0;
-    /* A read key writes nothing, so no clock matters to it. */
-    state->has_time = !node->is_read_key && time_measure(storage, &offset_ms);
+    /* A job writes nothing unless it pushes, so no clock matters to it. */
+    state->has_time =
+        (!node->is_read_key || state->is_workcopy) && time_measure(storage, &offset_ms);
     state->clock_offset_ms =
         state->has_time && (uint64_t)llabs(offset_ms) > tolerance_ms ? offset_ms : 0;
     const meshsync_status status =

@@ -94,6 +94,9 @@ static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs
     bool pending = false;
     meshsync_error *delay = &storage->state->erasure_delay;
     msy_error_clear(delay);
+    if (storage->space->node->is_read_key) { /* Each job would take every erasure for a new one. */
+        return status;
+    }
     /* After the last search, another would only take later replaced files for erased ones. */
     const bool searches = storage->may_delete && erasures > 0 &&
                           (msy_storage_log_swept(ledger) < erasures || msy_packs_is_pushed(packs) ||

@@ -80,6 +80,9 @@ static void access_format_reason(struct msy_store_txn *txn, const meshsync_space
     (void)snprintf(out, size, "%s",
                    access->reason == MESHSYNC_ACCESS_CLOSED
                        ? msy_invites_why_closed(txn, space, access->ticket)
+                   : access->reason == MESHSYNC_ACCESS_READ_KEY &&
+                           (access->rights & MESHSYNC_ACTION_WRITE) != 0
+                       ? "it is a write key"
                        : reasons[access->reason]);
     if (access->decided_ms != 0 && access->reason >= MESHSYNC_ACCESS_DECIDED &&
         access->reason <= MESHSYNC_ACCESS_LET_IN) {

@@ -8,6 +8,7 @@
 
 #include "api/check_arguments.h"
 #include "node/decision_exchange.h"
+#include "node/write_key.h"
 
 _Static_assert(MESHSYNC_LEVEL_MAX == MSY_RULES_LEVELS - 1,
                "all levels except the one for non-administrators");
@@ -252,7 +253,9 @@ meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *dev
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_decide_revoke(space, device, (uint32_t)what, msy_check_inner(&inner));
+    status = msy_write_key_close(space, device, (uint32_t)what, msy_check_inner(&inner));
+    status =
+        status == MESHSYNC_OK ? msy_decide_revoke(space, device, (uint32_t)what, &inner) : status;
     status = msy_exchange_store(space, status, (uint32_t)what, MSY_STORAGE_AFTER_REVOKING, &inner);
     return decide_leave(space->node, status, &inner, error);
 }

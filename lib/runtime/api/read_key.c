@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Public functions that create and revoke read keys. */
+/* Public functions that create and revoke read keys and write keys. */
 #include <meshsync/read_key.h>
 
 #include <stdio.h>
 
 #include <meshsync/access.h>
+#include <meshsync/write_key.h>
 
 #include "api/check_arguments.h"
 #include "node/decision_exchange.h"
@@ -18,13 +19,13 @@ static meshsync_status read_key_check_name(const char *name, meshsync_error *err
     return status != MESHSYNC_OK || (name[0] != '\0' && msy_device_name_valid(msy_key_name(name)))
                ? status
                : msy_fail(error, MESHSYNC_E_INVALID,
-                          "the name of a read key must be 1 to %d bytes of UTF-8 without control "
+                          "the name of a key must be 1 to %d bytes of UTF-8 without control "
                           "characters, such as \"ci\"",
                           MESHSYNC_NAME_BYTES_MAX);
 }
 
-meshsync_status meshsync_read_key_create(meshsync_space *space, const char *name, char *text,
-                                         meshsync_error *error)
+static meshsync_status read_key_create(meshsync_space *space, const char *name, bool writes,
+                                       char *text, meshsync_error *error)
 {
     meshsync_error inner;
     meshsync_status status = msy_check_space(space, &space, error);
@@ -35,10 +36,22 @@ meshsync_status meshsync_read_key_create(meshsync_space *space, const char *name
         return status;
     }
     text[0] = '\0';
-    status = msy_invites_create_key(space, name, text, msy_check_inner(&inner));
-    status = msy_check_forward(status, &inner, "creating a read key", error);
+    status = msy_invites_create_key(space, name, writes, text, msy_check_inner(&inner));
+    status = msy_check_forward(status, &inner, "creating a key", error);
     msy_progress_leave(&space->node->progress);
     return status;
+}
+
+meshsync_status meshsync_read_key_create(meshsync_space *space, const char *name, char *text,
+                                         meshsync_error *error)
+{
+    return read_key_create(space, name, false, text, error);
+}
+
+meshsync_status meshsync_write_key_create(meshsync_space *space, const char *name, char *text,
+                                          meshsync_error *error)
+{
+    return read_key_create(space, name, true, text, error);
 }
 
 static bool read_key_is_key(meshsync_space *space, const uint8_t device[32])
@@ -88,20 +101,20 @@ meshsync_status meshsync_read_key_revoke(meshsync_space *space, const char *name
         }
         if (strcmp(access.name, name) == 0) {
             found = true;
-            /* A key has no changes to fetch first. */
+            /* A read key has no changes to fetch first. */
+            const uint32_t syncs =
+                (access.rights & MESHSYNC_ACTION_WRITE) != 0 ? 0 : MESHSYNC_REVOKE_OFFLINE;
             status = meshsync_access_revoke(
-                space, access.device,
-                (meshsync_revoke)(MESHSYNC_REVOKE_INVITED | MESHSYNC_REVOKE_OFFLINE), &inner);
+                space, access.device, (meshsync_revoke)(MESHSYNC_REVOKE_INVITED | syncs), &inner);
         } else if (snprintf(others + len, sizeof others - len, "%s \"%s\"", len > 0 ? "," : "",
                             access.name) >= (int)(sizeof others - len)) {
             others[len] = '\0';
         }
     }
     if (status == MESHSYNC_E_END && !found) {
-        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "no valid read key is named \"%s\"; %s%s",
-                        name, others[0] != '\0' ? "the names include" : "there is none at all",
-                        others);
+        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "no valid key is named \"%s\"; %s%s", name,
+                        others[0] != '\0' ? "the names include" : "there is none at all", others);
     }
     status = status == MESHSYNC_E_END ? read_key_deliver(own, &inner) : status;
-    return msy_check_forward(status, &inner, "revoking a read key", error);
+    return msy_check_forward(status, &inner, "revoking a key", error);
 }

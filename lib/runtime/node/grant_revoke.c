@@ -107,7 +107,7 @@ static meshsync_status decide_refuse_key(struct decide *decide, const uint8_t de
 {
     char name[DECIDE_LABEL_BYTES];
     return msy_fail(decide->error, MESHSYNC_E_REFUSED,
-                    "%s is a read key, which can only be revoked: create a new key or a ticket",
+                    "%s is a key for jobs, which can only be revoked: create a new key or a ticket",
                     decide_name(decide, device, name));
 }
 
@@ -143,7 +143,7 @@ static meshsync_status decide_check(struct decide *decide, const uint8_t device[
                         "an administrator of level %u can grant the levels %u to %d only",
                         (unsigned)decide->level, (unsigned)decide->level + 1, MSY_RULES_LEVELS - 1);
     }
-    if (!spec->out && msy_perms_read_key(decide->perms, device) != 0) {
+    if (!spec->out && spec->key_name == NULL && msy_perms_read_key(decide->perms, device) != 0) {
         return decide_refuse_key(decide, device);
     }
     return decide_check_label(decide, device, spec);
@@ -662,14 +662,15 @@ meshsync_status msy_decide_grant(meshsync_space *space, const meshsync_grant *gr
     return status;
 }
 
-meshsync_status msy_decide_read_key(meshsync_space *space, const uint8_t device[32],
-                                    const char *name, meshsync_error *error)
+meshsync_status msy_decide_key(meshsync_space *space, const uint8_t device[32], const char *name,
+                               uint32_t actions, uint32_t flags, meshsync_error *error)
 {
     struct decide_call call = {
         .space = space,
         .build = decide_grant,
+        .flags = flags,
         .granted = device,
-        .spec = {.actions = MSY_ACTION_READ, .level = MSY_RULES_LEVEL_OTHERS, .key_name = name}};
+        .spec = {.actions = actions, .level = MSY_RULES_LEVEL_OTHERS, .key_name = name}};
     return decide_run(&call, error);
 }
 

@@ -17,9 +17,9 @@
  * that may have. */
 meshsync_status msy_decide_grant(meshsync_space *space, const meshsync_grant *grant, bool *takes,
                                  meshsync_error *error);
-/* Makes a new device a read key. */
-meshsync_status msy_decide_read_key(meshsync_space *space, const uint8_t device[32],
-                                    const char *name, meshsync_error *error);
+/* Makes a device a read key or a write key, or repeats that grant. */
+meshsync_status msy_decide_key(meshsync_space *space, const uint8_t device[32], const char *name,
+                               uint32_t actions, uint32_t flags, meshsync_error *error);
 /* Revokes a device. A read key implies MESHSYNC_REVOKE_INVITED. */
 meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32], uint32_t flags,
                                   meshsync_error *error);

@@ -2,6 +2,7 @@
 /* Creates tickets and their invite records, lists invitations, and withdraws them. */
 #include "node/invite_create_withdraw.h"
 
+#include "access/write_key.h"
 #include "base/internal_collections.h"
 #include "base/path_encoding.h"
 #include "node/control_write.h"
@@ -252,30 +253,39 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
     return status;
 }
 
-meshsync_status msy_invites_create_key(meshsync_space *space, const char *name, char *text,
-                                       meshsync_error *error)
+meshsync_status msy_invites_create_key(meshsync_space *space, const char *name, bool writes,
+                                       char *text, meshsync_error *error)
 {
     meshsync_node *node = space->node;
     struct invites_facts facts;
     struct msy_ticket key;
     uint8_t device[MSY_SIGN_PUBLIC_BYTES];
+    const uint32_t actions = writes ? MSY_WRITE_KEY_ACTIONS : MSY_ACTION_READ;
     meshsync_status status = invites_read(space, false, &facts, error);
     if (status == MESHSYNC_OK && facts.row.label[0] != 0) {
         status = msy_fail(error, MESHSYNC_E_REFUSED,
-                          "\"%s\" requires the label %s of each device, but a read key works "
+                          "\"%s\" requires the label %s of each device, but a %s key works "
                           "anywhere: use tickets",
-                          space->name, facts.row.label);
+                          space->name, facts.row.label, writes ? "write" : "read");
+    } else if (status == MESHSYNC_OK && writes &&
+               facts.row.version < MSY_WRITE_KEY_SPACE_VERSION_MIN) {
+        status = msy_fail(error, MESHSYNC_E_REFUSED,
+                          "\"%s\" is too old for write keys: once all members run release 0.6, "
+                          "its founder must upgrade it to version 4",
+                          space->name);
     }
     if (status == MESHSYNC_OK) {
         invites_ticket(node, &facts.row, 0, &key);
         key.is_read_key = true;
+        key.role = writes ? actions : 0;
         node->entropy.fill(node->entropy.user, key.invite_seed, sizeof key.invite_seed);
         msy_sign_public(device, key.invite_seed);
         status = invites_addresses(node, &key, error);
     }
     status = status == MESHSYNC_OK ? msy_courier_hooks.invite(space, &key, error) : status;
     status = status == MESHSYNC_OK ? msy_storage_hooks.url(space, key.storage, error) : status;
-    status = status == MESHSYNC_OK ? msy_decide_read_key(space, device, name, error) : status;
+    status =
+        status == MESHSYNC_OK ? msy_decide_key(space, device, name, actions, 0, error) : status;
     status = status == MESHSYNC_OK ? msy_ticket_encode(&key, text, error) : status;
     if (status == MESHSYNC_OK) {
         msy_storage_hooks.errand(space, MSY_STORAGE_AFTER_INVITING);

@@ -47,8 +47,8 @@ meshsync_status msy_invites_close_next(const struct msy_invites_closing *closing
  * whose access reason is MSY_ACCESS_CLOSED. */
 const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_space *space,
                                    const uint8_t ticket[32]);
-/* Implements meshsync_read_key_create(). */
-meshsync_status msy_invites_create_key(meshsync_space *space, const char *name, char *text,
-                                       meshsync_error *error);
+/* Implements meshsync_read_key_create() and meshsync_write_key_create(). */
+meshsync_status msy_invites_create_key(meshsync_space *space, const char *name, bool writes,
+                                       char *text, meshsync_error *error);
 
 #endif

@@ -10,10 +10,11 @@ static const struct cli_command sharing_rows[] = {
      "serves the data instead. Repeat the command for a new ticket or an edited file.\n"
      "If PATH was pushed, only its pushed versions are shared. If they are in a storage\n"
      "('push --to'), the command only prints the ticket. No PATH shares the project.\n",
-     CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_WRITE, CLI_OPT_READ_KEY, CLI_OPT_REVOKE_KEY, CLI_OPT_WORK_DIR,
-                 CLI_OPT_EXPIRES, CLI_OPT_RELAY_TICKET, CLI_OPT_OVERWRITE, CLI_OPT_PREFER_FILE,
-                 CLI_OPT_MASS, CLI_OPT_COPY_LINKS, CLI_OPT_HTTP, CLI_OPT_VERBOSE, NETWORK_OPTIONS,
-                 TABLE_FILE_OPTIONS, CREATE_OPTIONS),
+     CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_WRITE, CLI_OPT_READ_KEY, CLI_OPT_WRITE_KEY,
+                 CLI_OPT_REVOKE_KEY, CLI_OPT_WORK_DIR, CLI_OPT_EXPIRES, CLI_OPT_RELAY_TICKET,
+                 CLI_OPT_OVERWRITE, CLI_OPT_PREFER_FILE, CLI_OPT_MASS, CLI_OPT_COPY_LINKS,
+                 CLI_OPT_HTTP, CLI_OPT_VERBOSE, NETWORK_OPTIONS, TABLE_FILE_OPTIONS,
+                 CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES, 0, 1, cmd_share},
     {"clone", "TICKET [PATH]", "Copy a shared folder, file or table to this machine",
      "TICKET is from 'meshnode share'; '-' reads it from standard input. PATH is a new\n"

@@ -25,8 +25,9 @@ static const struct {
 };
 enum { ACCESS_ACTIONS_COUNT = sizeof access_actions / sizeof access_actions[0] };
 
-static const char *access_reason_name(int32_t reason)
+static const char *access_reason_name(const meshsync_access *access)
 {
+    const int32_t reason = access->reason;
     static const char *const names[] = {[MESHSYNC_ACCESS_STRANGER] = "stranger",
                                         [MESHSYNC_ACCESS_UNINVITED] = "uninvited",
                                         [MESHSYNC_ACCESS_LATE] = "late",
@@ -40,6 +41,9 @@ static const char *access_reason_name(int32_t reason)
                                         [MESHSYNC_ACCESS_UNLABELLED] = "unlabelled",
                                         [MESHSYNC_ACCESS_READ_KEY] = "read key",
                                         [MESHSYNC_ACCESS_CLOSED] = "closed"};
+    if (reason == MESHSYNC_ACCESS_READ_KEY && (access->rights & MESHSYNC_ACTION_WRITE) != 0) {
+        return "write key";
+    }
     return reason >= MESHSYNC_ACCESS_STRANGER && reason <= MESHSYNC_ACCESS_READ_KEY ? names[reason]
                                                                                     : "unknown";
 }
@@ -76,7 +80,7 @@ static json_t *access_json(const struct cli_context *ctx, const meshsync_access 
         json_put(line, "self", json_boolean(access_is_self(ctx, access))) &&
         (allowed == NULL || json_put(line, "allowed", json_boolean(*allowed))) &&
         json_put(line, "rights", json_of_rights(access->rights)) &&
-        json_put(line, "reason", json_string(access_reason_name(access->reason))) &&
+        json_put(line, "reason", json_string(access_reason_name(access))) &&
         json_put(line, "joined_ms",
                  access->joined_ms != 0 ? json_of_u64(access->joined_ms) : json_null()) &&
         json_put(line, "invited_by",
@@ -104,7 +108,7 @@ static void access_print_rights(struct cli_context *ctx, const meshsync_access *
                        : (access->rights & MESHSYNC_ROLE_MEMBER) == MESHSYNC_ROLE_MEMBER
                            ? "everything"
                            : role_name(access->rights);
-    io_printf(&ctx->io, "  %-10s  %s", role, access_reason_name(access->reason));
+    io_printf(&ctx->io, "  %-10s  %s", role, access_reason_name(access));
     /* The founder always has level 1, but omit the level in a version 1 space, which has no
      * administrators. */
     if (access->level > 1) {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Issues the tickets and read keys of a pushed path. */
+/* Issues the tickets and keys of a pushed path. */
 #include "share/pushed.h"
 
 #include <ctype.h>
-#include <meshsync/read_key.h>
 #include <meshsync/storage.h>
+#include <meshsync/write_key.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -84,7 +84,7 @@ static int pushed_revoke_key(struct sharing *sharing)
     int code = sharing_check(sharing,
                              meshsync_read_key_revoke(sharing->ctx->space, name, &sharing->error));
     if (code == CLI_EXIT_DONE) {
-        code = print_result(sharing->ctx, "revoked", name, "revoked the read key");
+        code = print_result(sharing->ctx, "revoked", name, "revoked the key");
     }
     io_flush(&sharing->ctx->io);
     if (code == CLI_EXIT_DONE && sharing->has_storage && !sharing->ctx->json) {
@@ -98,8 +98,10 @@ static int pushed_create_key(struct sharing *sharing, const char *name)
 {
     struct cli_context *ctx = sharing->ctx;
     char key[MESHSYNC_READ_KEY_BYTES_MAX];
-    int code =
-        sharing_check(sharing, meshsync_read_key_create(ctx->space, name, key, &sharing->error));
+    const bool writes = cli_given(&ctx->args, CLI_OPT_WRITE_KEY);
+    int code = sharing_check(
+        sharing, writes ? meshsync_write_key_create(ctx->space, name, key, &sharing->error)
+                        : meshsync_read_key_create(ctx->space, name, key, &sharing->error));
     code = code == CLI_EXIT_DONE ? share_begin_serving(sharing, NULL) : code;
     progress_clear(&sharing->progress);
     if (code == CLI_EXIT_DONE && ctx->json) {
@@ -113,9 +115,9 @@ static int pushed_create_key(struct sharing *sharing, const char *name)
     }
     if (code == CLI_EXIT_DONE && !ctx->json) {
         io_errf(&ctx->io,
-                "With this secret in MESHNODE_KEY, any number of jobs can run 'meshnode pull', "
+                "With this secret in MESHNODE_KEY, any number of jobs can run 'meshnode pull'%s, "
                 "until you repeat this command with --revoke-key %s.\n",
-                name);
+                writes ? " and 'meshnode push'" : "", name);
         share_print_server(sharing);
     }
     return code;
@@ -125,7 +127,9 @@ static int pushed_work(struct sharing *sharing)
 {
     struct cli_context *ctx = sharing->ctx;
     const char *relay = cli_text(&ctx->args, CLI_OPT_RELAY_TICKET);
-    const char *name = cli_text(&ctx->args, CLI_OPT_READ_KEY);
+    const char *name =
+        cli_text(&ctx->args,
+                 cli_given(&ctx->args, CLI_OPT_WRITE_KEY) ? CLI_OPT_WRITE_KEY : CLI_OPT_READ_KEY);
     const int code = relay != NULL
                          ? sharing_check(sharing, space_relay_add_pasted(ctx->space, relay, NULL,
                                                                          &sharing->error))

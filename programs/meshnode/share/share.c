@@ -582,10 +582,11 @@ int cmd_share(struct cli_context *ctx, int argc, char **argv)
         return cli_usage(
             ctx, "give the PATH to share, or run this in a project ('meshnode project create')");
     }
-    if (cli_given(&ctx->args, CLI_OPT_READ_KEY) || cli_given(&ctx->args, CLI_OPT_REVOKE_KEY)) {
+    if (cli_given(&ctx->args, CLI_OPT_READ_KEY) || cli_given(&ctx->args, CLI_OPT_WRITE_KEY) ||
+        cli_given(&ctx->args, CLI_OPT_REVOKE_KEY)) {
         return cli_fail(
             ctx, MESHSYNC_E_NOT_FOUND,
-            "read keys are for pushed paths, and '%s' has no version; run 'meshnode push' first",
+            "keys are for pushed paths, and '%s' has no version; run 'meshnode push' first",
             argv[0]);
     }
     code = sharing_locate(&sharing, argv[0]);

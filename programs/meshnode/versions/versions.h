@@ -19,7 +19,8 @@
     "'status' without -d in a Git work tree that has pins, for all of them.\n"
 #define VERSIONS_PUSH_DETAILS                                                                      \
     "Commit PATH.mesh, and give access with 'share'. No PATH means all pinned paths.\n"            \
-    "A clone waits until another machine holds the version, or else exits with 3.\n"
+    "A clone waits until another machine holds the version, or else exits with 3.\n"               \
+    "So does a job, which needs only a write key in $MESHNODE_KEY.\n"
 #define VERSIONS_PULL_DETAILS                                                                      \
     "Without PATH, pulls all pins of the Git work tree or directory. Unpushed work is\n"           \
     "never replaced without --force. A job needs only a read key in $MESHNODE_KEY.\n"

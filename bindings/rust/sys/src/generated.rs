@@ -5044,4 +5044,6 @@ unsafe extern "C" {
     pub fn meshsync_workcopy_read(reader: *mut meshsync_workcopy_reader, name: *const c_char, range: *mut meshsync_workcopy_range, error: *mut meshsync_error) -> meshsync_status;
     /// Close a reader. NULL is a no-op. One at a time per reader.
     pub fn meshsync_workcopy_close(reader: *mut meshsync_workcopy_reader);
+    /// Create a write key. The arguments are those of meshsync_read_key_create().
+    pub fn meshsync_write_key_create(space: *mut meshsync_space, name: *const c_char, text: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
 }
