@@ -116,7 +116,7 @@ def declarations(api: Api) -> Iterator[str]:
             for name in re.findall(r"\b(?:c|raw)\.(\w+)", path.read_text(encoding="utf-8"))}
     functions = {name: function(api, name) for name in api["functions"] if camel(name) in used}
     yield "package raw\n\n/*\n#include <meshsync/meshsync.h>\n#include <meshsync/rules.h>"
-    yield "#include <meshsync/workcopy.h>"
+    yield "#include <meshsync/workcopy_read.h>"
     yield from (wrapper for wrapper, _ in functions.values())
     yield '*/\nimport "C"\n\nimport "unsafe"\n'
     for values in (api["constants"], *api["enums"].values()):

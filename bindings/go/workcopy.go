@@ -38,6 +38,7 @@ type PathOptions struct {
 	AllowErased bool          // Pull accepts that erased files are missing.
 	NoFiles     bool          // Pull gets no files, and a later Push adds the new ones.
 	Fetch       bool          // Pull only downloads the version into the cache.
+	Lines       bool          // Diff compares the lines of text files. It needs git.
 	DryRun      bool          // Prune only lists the versions.
 	Offline     bool          // Neither contact nor wait for other machines.
 	Timeout     time.Duration // The longest wait without progress. The default is 30 seconds.
@@ -97,6 +98,9 @@ type PathReport struct {
 	Created                  bool   // Push has made a new version.
 	Interrupted              bool   // Status has found a pull that did not finish.
 	Err                      error
+	// Renames has, after Diff, the new name of each removed file whose bytes an added one has.
+	Renames map[string]string
+	Patch   string // After Diff with Lines, a unified diff of the text files.
 }
 
 // pathRemedies names the fields of PathOptions in place of the library's options.
@@ -123,6 +127,19 @@ func copyPathVersion(v *raw.WorkcopyVersion) PathVersion {
 		Pruned:   v.Marks&raw.WORKCOPY_IS_PRUNED != 0}
 }
 
+func copyRenames(r *raw.WorkcopyReport) map[string]string {
+	if r.Renames == nil {
+		return nil
+	}
+	renames, others := map[string]string{}, unsafe.Slice(r.Renames, r.FilesCount)
+	for i, file := range unsafe.Slice(r.Files, r.FilesCount) {
+		if *others[i] != 0 && ChangeKind(file.Change) == ChangeRemoved {
+			renames[raw.GoString(file.Path)] = raw.GoString(others[i])
+		}
+	}
+	return renames
+}
+
 func copyPathReport(r *raw.WorkcopyReport) PathReport {
 	sentence := func(text *byte) string { return pathRemedies.Replace(raw.GoString(text)) }
 	file := func(f raw.WorkcopyFile) PathChange {
@@ -138,7 +155,8 @@ func copyPathReport(r *raw.WorkcopyReport) PathReport {
 		Notes:    copyItems(r.Notes, r.NotesCount, sentence),
 		Added:    r.Added, Modified: r.Modified, Removed: r.Removed, Bytes: r.Bytes,
 		Heads: int(r.Heads), Copies: int(r.Copies), Created: r.Created != 0,
-		Interrupted: r.Interrupted != 0, Err: failure(&outcome)}
+		Interrupted: r.Interrupted != 0, Err: failure(&outcome),
+		Renames: copyRenames(r), Patch: raw.GoString(r.Patch)}
 }
 
 func cStrings(c *raw.Call, texts []string) **byte {
@@ -156,7 +174,7 @@ func (o *PathOptions) raw(c *raw.Call) *raw.WorkcopyOptions {
 	flags := bit(o.Force)*raw.WORKCOPY_FORCE | bit(o.Detach)*raw.WORKCOPY_DETACH |
 		bit(o.CopyLinks)*raw.WORKCOPY_COPY_LINKS | bit(o.Approve)*raw.WORKCOPY_APPROVE |
 		bit(o.Merge)*raw.WORKCOPY_MERGE | bit(o.AllowErased)*raw.WORKCOPY_ALLOW_ERASED |
-		bit(o.Fetch)*raw.WORKCOPY_FETCH |
+		bit(o.Fetch)*raw.WORKCOPY_FETCH | bit(o.Lines)*raw.WORKCOPY_LINES |
 		bit(o.DryRun)*raw.WORKCOPY_DRY_RUN | bit(o.Offline)*raw.WORKCOPY_OFFLINE |
 		bit(o.NoFiles)*raw.WORKCOPY_NO_FILES | bit(o.ReplaceUnpulled)*raw.WORKCOPY_REPLACE_UNPULLED
 	return &raw.WorkcopyOptions{Directory: c.OrNull(o.Directory), Key: c.OrNull(o.Key),
@@ -282,8 +300,8 @@ func Log(ctx context.Context, path string, options *PathOptions) (PathReport, er
 	})
 }
 
-// Diff lists the files that differ between two versions. An empty before is the version of the last
-// push or pull, and an empty after stands for the local files.
+// Diff lists the files that differ between two versions or Git revisions. An empty before is the
+// version of the last push or pull, and an empty after stands for the local files.
 func Diff(
 	ctx context.Context, path, before, after string, options *PathOptions,
 ) (PathReport, error) {

@@ -7,8 +7,11 @@ package meshsync
 import (
 	"cmp"
 	"context"
+	"io"
+	"io/fs"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 )
 
@@ -95,4 +98,44 @@ func TestATagThatMayLackFilesIsMadeOnlyOnRequest(t *testing.T) {
 	fails(t, err, ErrState, "TagOptions.Anyway")
 	_, warning, err := space.Tag(ctx, "v1", TagOptions{Anyway: true})
 	equal(t, []any{must(warning, err) != "", len(must(space.Tags()))}, []any{true, 1})
+}
+
+func TestGitRevisions(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	path, long := home+"/p/d", strings.Repeat("0123456789", 500)
+	git := func(words ...string) {
+		check(exec.Command("git", append([]string{"-C", home + "/p", "-c", "user.name=test",
+			"-c", "user.email=test@example.com"}, words...)...).Run())
+	}
+	node := newNode(t)
+	for _, name := range []string{"old", "new"} {
+		check(os.RemoveAll(path))
+		check(os.MkdirAll(path+"/sub", 0o777))
+		check(os.WriteFile(path+"/sub/"+name, []byte(long), 0o666))
+		check(os.WriteFile(path+"/t", []byte(name+"\n"), 0o777))
+		git("init")
+		must(Push(ctx, path, &PathOptions{Node: node}))
+		git("add", "-A")
+		git("commit", "-m", name)
+	}
+	found := must(Diff(ctx, path, "HEAD~", "HEAD", &PathOptions{Node: node, Lines: true}))
+	equal(t, found.Renames, map[string]string{"sub/old": "sub/new"})
+	equal(t, strings.Contains(found.Patch, "-old\n+new\n"), true)
+
+	check(os.RemoveAll(path))
+	fails(t, errOf(OpenPath(ctx, path, &PathOptions{Node: node, At: "typo"})), ErrNotFound)
+	reader := must(OpenPath(ctx, path, &PathOptions{Node: node, At: "HEAD~"}))
+	equal(t, must(reader.List(ctx, "", false)),
+		[]PathEntry{{"sub", 0, fs.ModeDir | 0o755}, {"t", 4, 0o755}})
+	equal(t, must(reader.List(ctx, "", true))[0], PathEntry{"sub/old", 5000, 0o644})
+	equal(t, string(must(reader.ReadFile(ctx, "sub/old"))), long)
+	end := make([]byte, 8)
+	got, err := reader.ReadAt(ctx, "sub/old", end, 4997)
+	equal(t, []any{string(end[:got]), err}, []any{"789", io.EOF})
+	fails(t, errOf(reader.ReadFile(ctx, "sub/new")), ErrNotFound)
+	fails(t, errOf(reader.ReadFile(ctx, "sub")), ErrType)
+	check(node.Close())
+	fails(t, errOf(reader.ReadFile(ctx, "t")), ErrClosed)
+	check(reader.Close())
 }

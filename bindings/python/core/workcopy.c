@@ -90,7 +90,7 @@ static PyObject *workcopy_reports(const meshsync_workcopy_report *one)
     PyObject *all = PyList_New(0);
     for (; all != NULL && one != NULL; one = one->next) {
         PyObject *item = Py_BuildValue(
-            "(yy(yyyy)NNN(KKKKKK)iiN)", one->path, one->directory, one->space, one->version,
+            "(yy(yyyy)NNN(KKKKKK)iiNNy)", one->path, one->directory, one->space, one->version,
             one->pinned, one->latest,
             workcopy_tuple(one->versions, one->versions_count, workcopy_version),
             workcopy_tuple(one->files, one->files_count, workcopy_file),
@@ -98,7 +98,10 @@ static PyObject *workcopy_reports(const meshsync_workcopy_report *one)
             (unsigned long long)one->added, (unsigned long long)one->modified,
             (unsigned long long)one->removed, (unsigned long long)one->bytes,
             (unsigned long long)one->heads, (unsigned long long)one->copies, (int)one->created,
-            (int)one->interrupted, workcopy_error(one->error.status, &one->error));
+            (int)one->interrupted, workcopy_error(one->error.status, &one->error),
+            workcopy_tuple(one->renames, one->renames != NULL ? one->files_count : 0,
+                           workcopy_text),
+            one->patch != NULL ? one->patch : "");
         if (item == NULL || PyList_Append(all, item) != 0) {
             Py_CLEAR(all);
         }

@@ -72,7 +72,7 @@ from ._mailboxes import Mailbox, MailboxTicket
 from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket
 from ._open import migrate, open, restore, salvage, shrink
 from ._outlook import Outlook, SyncReport, Trend, Unusual
-from ._path_report import PathChange, PathReport, PathVersion
+from ._path_report import PathChange, PathDiff, PathReport, PathVersion
 from ._policy import Policy
 from ._profile import ColumnDrift, ColumnProfile, DriftReport, Profile, drift
 from ._progress import Progress
@@ -119,6 +119,6 @@ __all__ = [
     "Trial", "Txn", "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState",
     "WrongType", "clean", "discard_keys", "drift", "encrypt", "migrate", "open", "protect",
     "protection", "restore", "rotate_key", "salvage", "shrink", "unprotect",
-    "PathChange", "PathReport", "PathVersion", "clone", "diff", "log", "prune", "pull", "push",
-    "status",
+    "PathChange", "PathDiff", "PathReport", "PathVersion", "clone", "diff", "log", "prune", "pull",
+    "push", "status",
 ]

@@ -5,7 +5,9 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from ._errors import of_status
@@ -77,6 +79,15 @@ class PathReport(NamedTuple):
     error: str
 
 
+class PathDiff(PathReport):
+    """The result of diff(). It unpacks like any other report."""
+
+    renames: Mapping[str, str] = MappingProxyType({})
+    """The new name of each removed file whose bytes an added one has. Both are in `files`."""
+    patch: str = ""
+    """With lines=True, a unified diff of the text files. It is decoded like a file name."""
+
+
 def _text(data: bytes) -> str:
     return data.decode(errors="replace")
 
@@ -99,10 +110,20 @@ def _version_of(row: tuple[Any, ...]) -> PathVersion:
 
 
 def report_of(row: tuple[Any, ...]) -> PathReport:
-    path, directory, names, versions, files, notes, counts, created, interrupted, error = row
+    path, directory, names, versions, files, notes, counts, created, interrupted, error = row[:10]
     changes = (PathChange(os.fsdecode(name), _CHANGES[change - 1], before, after)
                for name, change, before, after in files)
     return PathReport._make((os.fsdecode(path), os.fsdecode(directory), *map(_text, names),
                              tuple(map(_version_of, versions)), tuple(changes),
                              tuple(map(_in_python, notes)), *counts, bool(created),
                              bool(interrupted), str(error_of(*error)) if error else ""))
+
+
+def diff_of(row: tuple[Any, ...]) -> PathDiff:
+    report = PathDiff._make(report_of(row))
+    others, patch = row[10:]
+    report.renames = {file.path: os.fsdecode(other)
+                      for file, other in zip(report.files, others, strict=False)
+                      if other and file.change == "removed"}
+    report.patch = os.fsdecode(patch)
+    return report

@@ -6,20 +6,20 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Sequence
-from typing import Any, overload
+from typing import Any, cast, overload
 
 from . import _arguments, _core, _log, _open, _secrets
 from ._contents import LocalPath
 from ._errors import Error, SecretError
 from ._escape import escaped
 from ._node import Node
-from ._path_report import PathReport, error_of, report_of
+from ._path_report import PathDiff, PathReport, diff_of, error_of, report_of
 from ._progress import Meter, Reporter
 from ._user_paths import expanded
 
 # In the order of their bits and numbers in workcopy.h.
 _FLAGS = ("force", "detach", "copy_links", "merge", "allow_erased", "dry_run", "offline", "approve",
-          "no_files", "replace_unpulled", "fetch")
+          "no_files", "replace_unpulled", "fetch", "lines")
 _PHASES = ("connecting", "reading", "recording", "sending", "fetching", "installing")
 _TIMEOUT_MS_MAX = 36_525 * 86_400_000  # The library's longest duration.
 _NOTED_FILES_MAX = 20  # In a traceback. The error's reports have the others.
@@ -109,7 +109,7 @@ def _invoke(command: str, path: LocalPath | None, node: Node | LocalPath | None,
             command, texts, addresses, patterns, numbers,
             (node._inner or node) if isinstance(node, Node) else _supply_secret,
             None if meter.callback is None else phases)
-        reports = [report_of(row) for row in rows]
+        reports = list(map(diff_of if command == "diff" else report_of, rows))
         if failure is not None:
             if isinstance(error := error_of(*failure), Error):
                 _describe(error, reports)
@@ -274,17 +274,19 @@ def log(path: LocalPath, *, key: str | None = None, node: Node | LocalPath | Non
 
 
 def diff(path: LocalPath, before: str | None = None, after: str | None = None, *,
-         only: str | Sequence[str] | None = None, key: str | None = None,
+         only: str | Sequence[str] | None = None, lines: bool = False, key: str | None = None,
          node: Node | LocalPath | None = None, peers: str | Sequence[str] = (),
          offline: bool = False, timeout: float | None = None,
-         storage: LocalPath | None = None, progress: Reporter = False) -> PathReport:
-    """List, in `files`, the differences between two versions of a pushed path.
+         storage: LocalPath | None = None, progress: Reporter = False) -> PathDiff:
+    """List, in `files`, the differences between two versions or Git revisions of a pushed path.
 
     `before` defaults to the version of the last push or pull, and `after` to the local files.
+    `lines` compares the lines of text files too, in `patch`. It needs the program git.
     """
-    return _call("diff", path, node, first=_text("before", before), second=_text("after", after),
-                 only=only, key=key, peers=peers, offline=offline, timeout=timeout,
-                 storage=storage, progress=progress)[0]
+    reports = _call("diff", path, node, first=_text("before", before), second=_text("after", after),
+                    only=only, lines=lines, key=key, peers=peers, offline=offline, timeout=timeout,
+                    storage=storage, progress=progress)
+    return cast(PathDiff, reports[0])
 
 
 def prune(path: LocalPath, *, keep: int, dry_run: bool = False, grace: float | None = None,

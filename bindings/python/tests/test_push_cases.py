@@ -4,8 +4,10 @@ members' races, losses and forged records. Kept versions stay readable."""
 
 import hashlib
 import os
+import pickle
 import shutil
 import struct
+import subprocess
 import tarfile
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -298,3 +300,21 @@ def test_a_directory_holds_the_versions():
     ms.clone(ticket, "copy", node="other", storage="moved")
     ms.clone(key, "job", storage="moved")
     assert tree("copy") == tree("job") == tree("d")
+
+
+def test_a_diff_of_git_revisions_has_renames_and_lines():
+    def git(*words):
+        subprocess.run(["git", "-c", "user.name=test", "-c", "user.email=test@example.com", *words],
+                       check=True, capture_output=True, timeout=60)
+
+    git("init", "p")
+    for files in ({"old": BIG, "t": b"one\n"}, {"new": BIG, "t": b"two \xff\n"}):
+        shutil.rmtree("p/d", ignore_errors=True)
+        write("p/d", **files)
+        ms.push("p/d")
+        git("-C", "p", "add", "-A")
+        git("-C", "p", "commit", "-m", "data")
+    found = ms.diff("p/d", "HEAD~", "HEAD", lines=True)
+    assert found.renames == pickle.loads(pickle.dumps(found)).renames == {"old": "new"}
+    assert b"-one\n+two \xff\n" in os.fsencode(found.patch)
+    assert len(found) == len(ms.status("p/d")) and ms.diff("p/d", "HEAD~").patch == ""

@@ -227,7 +227,7 @@ CALLS = {
     "status": lambda w: dict(w.pushed, progress=False),
     "log": lambda w: dict(w.pushed | REMOTE, key=None),
     "diff": lambda w: dict(w.pushed | REMOTE, before="main", after="main", only=None, key=None,
-                           progress=False),
+                           lines=False, progress=False),
     "prune": lambda w: dict(w.pushed | REMOTE, keep=1, dry_run=False, grace=0),
     "Space.create_read_key": lambda w: dict(name="ci"),
     "Space.create_write_key": lambda w: dict(name="ci"),

@@ -5,6 +5,7 @@
 //! call completes it.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::ffi::{CStr, CString, OsStr, c_char, c_void};
 use std::os::unix::ffi::OsStrExt;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -14,6 +15,9 @@ use std::{fmt, ops::ControlFlow, ptr};
 
 use crate::ffi::{c_path, c_string, millis, or_null, slice, text, text_at};
 use crate::{ChangeKind, Error, Node, Phase, Result, remedies, sys};
+
+mod reader;
+pub use reader::{Entry, Reader, read};
 
 /// Receives progress about ten times a second. `Break` cancels the call.
 pub type Reporter<'a> = &'a dyn Fn(&Progress) -> ControlFlow<()>;
@@ -62,6 +66,8 @@ pub struct Options<'a> {
     pub no_files: bool,
     /// A pull only downloads the version into the cache.
     pub fetch: bool,
+    /// [`diff`] compares the lines of text files. It needs the program `git`.
+    pub lines: bool,
     /// [`prune`] only lists the versions.
     pub dry_run: bool,
     /// The call neither contacts nor waits for other machines.
@@ -150,6 +156,10 @@ pub struct Report {
     pub versions: Vec<Version>,
     /// All differences for [`status`] and [`diff`]. Otherwise, files that need attention.
     pub files: Vec<Change>,
+    /// After [`diff`], the new name of each removed file whose bytes an added one has.
+    pub renames: BTreeMap<PathBuf, PathBuf>,
+    /// With [`Options::lines`], a unified diff of the text files, which need not be UTF-8.
+    pub patch: Vec<u8>,
     /// Sentences for the user, such as that a newer version exists.
     pub notes: Vec<String>,
     /// The number of added files.
@@ -218,7 +228,7 @@ unsafe fn path_at(text: *const c_char) -> PathBuf {
 
 /// Copies a report that the library has returned.
 unsafe fn copy_report(raw: &sys::meshsync_workcopy_report) -> Report {
-    // SAFETY: a report owns its arrays and strings, and no string is null.
+    // SAFETY: a report owns its arrays and strings, and only those of a diff can be null.
     unsafe {
         let texts = |all, count| slice(all, count).iter().map(|&one| text_at(one));
         let version = |raw: &sys::meshsync_workcopy_version| Version {
@@ -241,6 +251,13 @@ unsafe fn copy_report(raw: &sys::meshsync_workcopy_report) -> Report {
             bytes_before: raw.bytes_before,
             bytes: raw.bytes,
         };
+        let files = Vec::from_iter(slice(raw.files, raw.files_count).iter().map(change));
+        let others = if raw.renames.is_null() { &[] } else { slice(raw.renames, files.len()) };
+        let renames = (files.iter().zip(others))
+            .filter(|(file, other)| file.kind == ChangeKind::Removed && ***other != 0)
+            .map(|(file, &other)| (file.path.clone(), path_at(other)))
+            .collect();
+        let patch = if raw.patch.is_null() { c"" } else { CStr::from_ptr(raw.patch) };
         let message = in_rust(remedies::in_rust(text(&raw.error.message)));
         let reason = sys::meshsync_error_reason(&raw.error).into();
         Report {
@@ -254,7 +271,9 @@ unsafe fn copy_report(raw: &sys::meshsync_workcopy_report) -> Report {
                 .iter()
                 .map(|&one| version(&*one))
                 .collect(),
-            files: slice(raw.files, raw.files_count).iter().map(change).collect(),
+            files,
+            renames,
+            patch: patch.to_bytes().into(),
             notes: texts(raw.notes, raw.notes_count).map(in_rust).collect(),
             added: raw.added,
             modified: raw.modified,
@@ -313,6 +332,7 @@ impl Options<'_> {
             (self.no_files, sys::MESHSYNC_WORKCOPY_NO_FILES),
             (self.replace_unpulled, sys::MESHSYNC_WORKCOPY_REPLACE_UNPULLED),
             (self.fetch, sys::MESHSYNC_WORKCOPY_FETCH),
+            (self.lines, sys::MESHSYNC_WORKCOPY_LINES),
             (self.dry_run, sys::MESHSYNC_WORKCOPY_DRY_RUN),
             (self.offline, sys::MESHSYNC_WORKCOPY_OFFLINE),
         ];
@@ -430,8 +450,8 @@ pub fn log(path: impl AsRef<Path>, options: Options<'_>) -> Result<Report, Failu
     Ok(run!(options, meshsync_workcopy_log(path.as_ptr()))?.remove(0))
 }
 
-/// Lists the files that differ between two versions. `before` defaults to the version of the last
-/// push or pull, and `after` to the local files.
+/// Lists the files that differ between two versions or Git revisions. `before` defaults to the
+/// version of the last push or pull, and `after` to the local files.
 pub fn diff(
     path: impl AsRef<Path>,
     before: Option<&str>,

@@ -7,7 +7,7 @@ package raw
 /*
 #include <meshsync/meshsync.h>
 #include <meshsync/rules.h>
-#include <meshsync/workcopy.h>
+#include <meshsync/workcopy_read.h>
 static const char * go_meshsync_strerror(meshsync_status status_)
 { return meshsync_strerror(status_); }
 static const char * go_meshsync_reason_name(int32_t reason_)
@@ -232,6 +232,16 @@ static void go_meshsync_workcopy_report_free(void * report_)
 { meshsync_workcopy_report_free((meshsync_workcopy_report *)report_); }
 static meshsync_status go_meshsync_rules_enable(uintptr_t node_, char * error_)
 { return meshsync_rules_enable((meshsync_node *)node_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_workcopy_open(char * path_, void * options_, char * reader_, void * report_, char * error_)
+{ return meshsync_workcopy_open((const char *)path_, (const meshsync_workcopy_options *)options_, (meshsync_workcopy_reader **)reader_, (meshsync_workcopy_report **)report_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_workcopy_find(uintptr_t reader_, char * name_, void * entry_, char * error_)
+{ return meshsync_workcopy_find((meshsync_workcopy_reader *)reader_, (const char *)name_, (meshsync_workcopy_entry *)entry_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_workcopy_list(uintptr_t reader_, char * name_, uint64_t flags_, void * callback_, char * user_, char * error_)
+{ return meshsync_workcopy_list((meshsync_workcopy_reader *)reader_, (const char *)name_, flags_, (meshsync_workcopy_entry_fn)callback_, (void *)user_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_workcopy_read(uintptr_t reader_, char * name_, void * range_, char * error_)
+{ return meshsync_workcopy_read((meshsync_workcopy_reader *)reader_, (const char *)name_, (meshsync_workcopy_range *)range_, (meshsync_error *)error_); }
+static void go_meshsync_workcopy_close(uintptr_t reader_)
+{ meshsync_workcopy_close((meshsync_workcopy_reader *)reader_); }
 */
 import "C"
 
@@ -288,6 +298,8 @@ const ACTION_TAG = 8
 const ROLE_READER = 1
 const ROLE_WRITER = 7
 const DTYPE_BF16 = 13
+const CONTENT_DIRECTORY = 2
+const CONTENT_SYMLINK = 3
 const KIND_NULL = 0
 const KIND_BOOL = 1
 const KIND_I8 = 5
@@ -321,10 +333,12 @@ const WORKCOPY_APPROVE = 128
 const WORKCOPY_NO_FILES = 256
 const WORKCOPY_REPLACE_UNPULLED = 512
 const WORKCOPY_FETCH = 1024
+const WORKCOPY_LINES = 2048
 const WORKCOPY_IS_MAIN = 1
 const WORKCOPY_IS_HEAD = 2
 const WORKCOPY_IS_DETACHED = 4
 const WORKCOPY_IS_PRUNED = 8
+const WORKCOPY_LIST_RECURSIVE = 1
 
 type Content uintptr
 type ContentWriter uintptr
@@ -1061,6 +1075,20 @@ var _ [24]int = [unsafe.Offsetof(Value{}.Real)]int{}
 var _ [32]int = [unsafe.Offsetof(Value{}.Type)]int{}
 var _ [36]int = [unsafe.Offsetof(Value{}.Reserved)]int{}
 
+type WorkcopyEntry struct {
+	Name       *byte
+	Bytes      uint64
+	Id         [32]uint8
+	Kind       int32
+	Executable int32
+}
+
+var _ [56]int = [unsafe.Sizeof(WorkcopyEntry{})]int{}
+var _ [8]int = [unsafe.Offsetof(WorkcopyEntry{}.Bytes)]int{}
+var _ [16]int = [unsafe.Offsetof(WorkcopyEntry{}.Id)]int{}
+var _ [48]int = [unsafe.Offsetof(WorkcopyEntry{}.Kind)]int{}
+var _ [52]int = [unsafe.Offsetof(WorkcopyEntry{}.Executable)]int{}
+
 type WorkcopyFile struct {
 	Path        *byte
 	BytesBefore uint64
@@ -1134,6 +1162,18 @@ var _ [24]int = [unsafe.Offsetof(WorkcopyProgress{}.TotalFiles)]int{}
 var _ [32]int = [unsafe.Offsetof(WorkcopyProgress{}.DoneBytes)]int{}
 var _ [40]int = [unsafe.Offsetof(WorkcopyProgress{}.TotalBytes)]int{}
 var _ [48]int = [unsafe.Offsetof(WorkcopyProgress{}.Phase)]int{}
+
+type WorkcopyRange struct {
+	Offset uint64
+	Buffer *byte
+	Len    int
+	Got    int
+}
+
+var _ [32]int = [unsafe.Sizeof(WorkcopyRange{})]int{}
+var _ [8]int = [unsafe.Offsetof(WorkcopyRange{}.Buffer)]int{}
+var _ [16]int = [unsafe.Offsetof(WorkcopyRange{}.Len)]int{}
+var _ [24]int = [unsafe.Offsetof(WorkcopyRange{}.Got)]int{}
 
 type WorkcopyReport struct {
 	Size          int
@@ -1785,4 +1825,27 @@ func (c *Call) WorkcopyReportFree(report_ *WorkcopyReport) {
 
 func (c *Call) RulesEnable(node_ Node) bool {
 	return c.OK() && c.check(int32(C.go_meshsync_rules_enable(C.uintptr_t(node_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyOpen(path_ *byte, options_ *WorkcopyOptions, reader_ *WorkcopyReader, report_ **WorkcopyReport) bool {
+	if options_ != nil {
+		options_.Size = 152
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_workcopy_open((*C.char)(unsafe.Pointer(path_)), unsafe.Pointer(options_), (*C.char)(unsafe.Pointer(reader_)), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyFind(reader_ WorkcopyReader, name_ *byte, entry_ *WorkcopyEntry) bool {
+	return c.OK() && c.check(int32(C.go_meshsync_workcopy_find(C.uintptr_t(reader_), (*C.char)(unsafe.Pointer(name_)), unsafe.Pointer(entry_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyList(reader_ WorkcopyReader, name_ *byte, flags_ uint64, callback_ unsafe.Pointer, user_ *byte) bool {
+	return c.OK() && c.check(int32(C.go_meshsync_workcopy_list(C.uintptr_t(reader_), (*C.char)(unsafe.Pointer(name_)), C.uint64_t(flags_), callback_, (*C.char)(unsafe.Pointer(user_)), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyRead(reader_ WorkcopyReader, name_ *byte, range_ *WorkcopyRange) bool {
+	return c.OK() && c.check(int32(C.go_meshsync_workcopy_read(C.uintptr_t(reader_), (*C.char)(unsafe.Pointer(name_)), unsafe.Pointer(range_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyClose(reader_ WorkcopyReader) {
+	C.go_meshsync_workcopy_close(C.uintptr_t(reader_))
 }

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The only callback that runs Go code. A file with an export may define nothing in C.
+// The only callbacks that run Go code. A file with an export may define nothing in C.
 
 package raw
 
 // extern int meshsync_go_workcopy(void *user, void *progress);
+// extern int meshsync_go_entry(void *user, void *entry);
 import "C"
 
 import (
@@ -21,5 +22,14 @@ func meshsync_go_workcopy(user, progress unsafe.Pointer) C.int {
 	if (*cgo.Handle)(user).Value().(func(*WorkcopyProgress) bool)((*WorkcopyProgress)(progress)) {
 		return 1
 	}
+	return 0
+}
+
+// OnEntry calls the func(*WorkcopyEntry) whose cgo.Handle is at its user pointer.
+var OnEntry unsafe.Pointer = C.meshsync_go_entry
+
+//export meshsync_go_entry
+func meshsync_go_entry(user, entry unsafe.Pointer) C.int {
+	(*cgo.Handle)(user).Value().(func(*WorkcopyEntry))((*WorkcopyEntry)(entry))
 	return 0
 }

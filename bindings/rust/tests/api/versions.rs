@@ -91,3 +91,45 @@ fn a_tag_that_may_lack_files_is_made_only_on_request() -> Outcome {
     assert_eq!(space.tags()?.len(), 1);
     Ok(())
 }
+
+#[test]
+fn git_revisions() -> Outcome {
+    let home = folder();
+    let (top, long) = (home.0.join("p"), b"0123456789".repeat(30_000));
+    let (path, directory) = (top.join("d"), home.0.join("node"));
+    let git = |words: &[&str]| {
+        let author = ["-c", "user.name=test", "-c", "user.email=test@example.com"];
+        let done =
+            std::process::Command::new("git").current_dir(&top).args(author).args(words).output();
+        assert!(done.is_ok_and(|done| done.status.success()), "git {words:?}");
+    };
+    fs::create_dir_all(&top)?;
+    let node = offline().open(&directory)?;
+    let here = Options { node: Some(&node), ..Default::default() };
+    for name in ["old", "new"] {
+        fs::create_dir_all(path.join("sub"))?;
+        fs::write(path.join("sub").join(name), &long)?;
+        fs::write(path.join("t"), format!("{name}\n"))?;
+        git(&["init"]);
+        push(&path, here)?;
+        git(&["add", "-A"]);
+        git(&["commit", "-m", name]);
+        fs::remove_dir_all(&path)?;
+    }
+    let found = diff(&path, Some("HEAD~"), Some("HEAD"), Options { lines: true, ..here })?;
+    assert_eq!(found.renames, [("sub/old".into(), "sub/new".into())].into());
+    assert!(String::from_utf8_lossy(&found.patch).contains("-old\n+new\n"));
+
+    let bytes = read(&path, Options { at: Some("HEAD~"), ..here }, |reader| {
+        assert!(matches!(
+            reader.list("", false)?[..],
+            [Entry { is_dir: true, .. }, Entry { bytes: 4, .. }]
+        ));
+        assert_eq!(reader.list("", true)?[0].name.as_os_str(), "sub/old");
+        assert_eq!(reader.read_at("sub/old", &mut [0; 8], 299_997)?, 3);
+        fails(reader.read("sub/new"), ErrorKind::NotFound, "sub/new");
+        reader.read("sub/old")
+    })?;
+    assert!(bytes == long);
+    Ok(())
+}
