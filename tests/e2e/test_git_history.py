@@ -4,6 +4,7 @@
 which Git tracks itself. Arguments select cases."""
 
 import re
+import shutil
 import sys
 
 from support import Place, main
@@ -258,9 +259,41 @@ def jobs(ada):
         job.pulls(ONE, "--force", path=D)
 
 
+def planted_record(ada):
+    """Without the program git, a record that came with the repository decides nothing."""
+    commit(ada, ONE, "--to", str(ada.home / "storage"))
+    key = re.search(r"msk1\S+", ada.must("share", D, "--read-key", "ci").out)[0]
+    ada.must("pull", D, "--only", "sub")
+    ada.git("add", "-f", f"{ada.home / D}/../.meshwork")
+    ada.git("commit", "-m", "a record with a selection")
+    job = User(ada.checks, ada.place, "job")
+    job.git("clone", str(ada.home / "p"), "p", cwd=".")
+    job.env |= {"MESHNODE_KEY": key, "PATH": "/nonexistent"}
+    job.pulls(ONE, path=D)
+    job.must("pull", D, "--only", "sub")
+    shutil.copytree(job.home / "p", job.home / "cached")
+    job.pulls({name: ONE[name] for name in ("sub/b", "sub/c")}, path="cached" + D[1:])
+
+    ada.make({"victim": b"mine"}, "outside")
+    ada.git("init", "linked", cwd=".")
+    (ada.home / "linked/d").symlink_to(ada.home / "outside")
+    ada.must("push", "linked/d", "--to", ada.home / "other")
+    key = re.search(r"msk1\S+", ada.must("share", "linked/d", "--read-key", "ci").out)[0]
+    ada.git("add", "-f", ".", cwd="linked")
+    ada.git("commit", "-m", "a record that trusts a link", cwd="linked")
+    ada.git("clone", "linked", "clone", cwd=".")
+    ada.write("outside/victim", "edited")
+    ada.env["PATH"] = "/nonexistent"
+    ada.refuses("symbolic link", "--force", path="clone/d")
+    remove(ada.home / "clone/.git")  # As when a CI system downloads an archive.
+    ada.env["MESHNODE_KEY"] = key
+    ada.refuses("symbolic link", "--force", path="clone/d")
+    ada.has({"victim": b"edited"}, "no link was followed", "outside")
+
+
 def test(checks):
     for case in (branches, edits, replayed, criss_cross, conflicts, partial_merge, exclusions,
-                 nested, environment, jobs):
+                 nested, environment, jobs, planted_record):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("history") as place:
                 ada = User(checks, place, case.__name__)

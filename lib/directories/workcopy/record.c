@@ -12,6 +12,7 @@
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "node/git_ignore.h"
+#include "node/git_run.h"
 
 #define RECORD_MAGIC "meshwork"
 enum { RECORD_FORMAT = 1, RECORD_BYTES_MAX = 2 * sizeof(struct msy_wc_state) };
@@ -108,12 +109,27 @@ int msy_wc_read_file(int dir_fd, const char *name, struct msy_buf *out)
     return failure == 0 && !fits ? EFBIG : failure;
 }
 
-int msy_wc_write_file(int dir_fd, const char *name, const char *temporary, meshsync_bytes bytes)
+static int record_write(int dir_fd, const char *name, const char *temporary, meshsync_bytes bytes,
+                        mode_t mode)
 {
     struct msy_fs_replacement file = {.dir_fd = dir_fd, .name = name, .temporary = temporary};
     (void)unlinkat(dir_fd, temporary, 0);
-    file.fd = openat(dir_fd, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
+    file.fd = openat(dir_fd, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     return file.fd < 0 ? errno : msy_fs_replace_end(&file, msy_fs_write(file.fd, bytes));
+}
+
+int msy_wc_write_file(int dir_fd, const char *name, const char *temporary, meshsync_bytes bytes)
+{
+    return record_write(dir_fd, name, temporary, bytes, 0666);
+}
+
+/* In a Git work tree, a record is read-only. Git cannot check out such a file, but the copies and
+ * archives of a CI cache keep the mode. */
+static bool record_may_be_from_git(const struct msy_wc_record *record)
+{
+    struct stat file;
+    return fstatat(record->dir_fd, MSY_WC_RECORD_NAME, &file, AT_SYMLINK_NOFOLLOW) == 0 &&
+           (file.st_mode & S_IWUSR) != 0;
 }
 
 /* Opens a directory, which it creates unless `mode` is 0. Returns an errno value. */
@@ -217,7 +233,11 @@ meshsync_status msy_wc_record_open(struct msy_wc_record *record, const struct ms
     record->dir_fd = record->lock_fd = -1;
     const bool exists = msy_fs_access(place->parent_fd, MSY_WC_WORK_NAME, F_OK) == 0;
     const int failure = record_open_directory(record, writes);
-    if (exists && failure != EWOULDBLOCK && msy_git_tracks_path(place->parent, MSY_WC_WORK_NAME)) {
+    bool is_tracked = false;
+    const bool is_unchecked =
+        exists && failure != EWOULDBLOCK && place->is_in_git &&
+        msy_git_tracks(place->parent, MSY_WC_WORK_NAME, &is_tracked, NULL) != MESHSYNC_OK;
+    if (is_tracked) {
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "Git tracks the .meshwork beside '%s', which must describe only this "
                         "machine; remove it with 'git rm -rf .meshwork', and pull again",
@@ -237,7 +257,9 @@ meshsync_status msy_wc_record_open(struct msy_wc_record *record, const struct ms
     if (failure != 0 && (writes || failure != ENOENT)) {
         return msy_fs_fail(place->shown, failure, "cannot open the .meshwork beside it", error);
     }
-    return failure == 0 ? record_load(record, error) : MESHSYNC_OK;
+    return failure != 0 || (is_unchecked && record_may_be_from_git(record))
+               ? MESHSYNC_OK
+               : record_load(record, error);
 }
 
 meshsync_status msy_wc_record_save(struct msy_wc_record *record, meshsync_error *error)
@@ -245,10 +267,11 @@ meshsync_status msy_wc_record_save(struct msy_wc_record *record, meshsync_error 
     MSY_ASSERT(record->lock_fd >= 0);
     struct msy_buf bytes;
     msy_buf_init(&bytes, record->place->alloc, RECORD_BYTES_MAX);
-    const int failure = msy_wc_state_encode(&record->state, &bytes) == MESHSYNC_OK
-                            ? msy_wc_write_file(record->dir_fd, MSY_WC_RECORD_NAME, "record.new",
-                                                msy_buf_bytes(&bytes))
-                            : ENOMEM;
+    const int failure =
+        msy_wc_state_encode(&record->state, &bytes) == MESHSYNC_OK
+            ? record_write(record->dir_fd, MSY_WC_RECORD_NAME, "record.new", msy_buf_bytes(&bytes),
+                           record->place->is_in_git ? 0444 : 0666)
+            : ENOMEM;
     msy_buf_fini(&bytes);
     record->exists = record->exists || failure == 0;
     return failure == 0 ? MESHSYNC_OK

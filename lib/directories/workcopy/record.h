@@ -43,7 +43,8 @@ struct msy_wc_record {
 };
 
 /* A writer creates the directory, and gets E_BUSY while another command has the lock. A reader
- * takes the lock only if it is free. Refuses a .meshwork that is a link or that Git tracks. Call
+ * takes the lock only if it is free. Refuses a .meshwork that is a link or that Git tracks. If Git
+ * cannot be asked, a record that it may have checked out counts as absent. Call
  * msy_wc_record_close() after a failure too. */
 meshsync_status msy_wc_record_open(struct msy_wc_record *record, const struct msy_wc_place *place,
                                    bool writes, meshsync_error *error);

@@ -249,9 +249,10 @@ static meshsync_status update_scan(struct msy_wc_update *update)
     struct stat found;
     if (fstatat(place->parent_fd, place->name, &found, AT_SYMLINK_NOFOLLOW) == 0 &&
         S_ISLNK(found.st_mode)) {
-        update->follows_root = fstatat(place->parent_fd, place->name, &found, 0) == 0 &&
-                               found.st_ino != 0 &&
-                               found.st_ino == msy_get_be64(call->record.state.link);
+        /* A job may run in an unpacked repository, which can bring both the link and the record. */
+        update->follows_root =
+            call->key.node == NULL && fstatat(place->parent_fd, place->name, &found, 0) == 0 &&
+            found.st_ino != 0 && found.st_ino == msy_get_be64(call->record.state.link);
         if (!update->follows_root) {
             return msy_fail(call->error, MESHSYNC_E_REFUSED,
                             "'%s' is a symbolic link, and a pull writes nothing outside its path; "
