@@ -46,6 +46,8 @@ def pruned(ada):
         ada.must("pull", "p/d")
         (gone if name == "deleted" else kept).append(record(ada, name))
     ada.git("switch", "side")
+    ada.must("pull", "p/d")
+    kept += [record(ada, "needed for a rebase"), record(ada, "tip")]
     (ada.home / "p/sub").mkdir()
     ada.git("mv", "d.mesh", "sub/renamed.mesh")
     ada.git("commit", "-m", "rename")

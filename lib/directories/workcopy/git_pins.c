@@ -11,9 +11,11 @@
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "node/git_run.h"
+#include "workcopy/push.h"
 #include "workcopy/report.h"
 
 #define PINS_ALL (":(top)*" MSY_WC_PIN_SUFFIX)
+#define PINS_BRANCH "\trefs/heads/"     /* In a line of ls-remote. */
 #define PINS_FILE_MODE "100"            /* How the mode of a regular file begins. */
 enum { PINS_LIST_BYTES_MAX = 1 << 30 }; /* The ids of 25 million objects. */
 enum { PINS_DIGITS_MIN = 4 };           /* Fewer name no version. */
@@ -26,6 +28,8 @@ struct pins {
     struct msy_buf out, input;
     struct msy_buf commits, branches; /* The first list includes the second. */
     struct msy_buf objects;           /* These may be pins. */
+    struct msy_buf trunks;            /* "^ID" for each copy of the default branch. */
+    struct msy_wc_branches names;
 };
 
 /* Returns the next line of Git's output, which it ends with a zero, or NULL. */
@@ -60,7 +64,8 @@ static meshsync_status pins_ask(struct pins *pins, const char *const *args,
         .input = input != NULL ? msy_buf_bytes(input) : msy_bytes(NULL, 0),
         .contacts_remotes = !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE)};
     if (pins->input.failed != MESHSYNC_OK || pins->commits.failed != MESHSYNC_OK ||
-        pins->branches.failed != MESHSYNC_OK || pins->objects.failed != MESHSYNC_OK) {
+        pins->branches.failed != MESHSYNC_OK || pins->objects.failed != MESHSYNC_OK ||
+        pins->trunks.failed != MESHSYNC_OK) {
         return msy_wc_no_memory(call);
     }
     const meshsync_status status = msy_wc_tick(call);
@@ -181,8 +186,13 @@ static meshsync_status pins_add_remote(struct pins *pins, const char *remote)
     for (const char *line; status == MESHSYNC_OK && (line = pins_next(&pins->out, &at, '\n'));) {
         pins_add_word(&pins->input, line);
         pins_add_word(&pins->commits, line);
-        if (strstr(line, "\trefs/heads/") != NULL) {
+        const char *branch = strstr(line, PINS_BRANCH);
+        if (branch != NULL) {
             pins_add_word(&pins->branches, line);
+        }
+        if (branch != NULL && strcmp(branch + strlen(PINS_BRANCH), pins->names.main) == 0) {
+            (void)msy_buf_append_u8(&pins->trunks, '^');
+            pins_add_word(&pins->trunks, line);
         }
     }
     status = status == MESHSYNC_OK ? pins_fetch_missing(pins, remote) : status;
@@ -245,6 +255,32 @@ static meshsync_status pins_add_merge_bases(struct pins *pins)
                 pins_add_word(&pins->commits, id + 1);
             }
         }
+    }
+    return status;
+}
+
+/* Rebasing a branch needs the version of each commit that the default branch lacks. */
+static meshsync_status pins_add_unmerged(struct pins *pins)
+{
+    char patterns[2][sizeof "refs/remotes/*/" + MSY_WC_BRANCH_BYTES];
+    (void)snprintf(patterns[0], sizeof patterns[0], "refs/heads/%s", pins->names.main);
+    (void)snprintf(patterns[1], sizeof patterns[1], "refs/remotes/*/%s", pins->names.main);
+    meshsync_status status =
+        pins->names.main[0] == '\0'
+            ? MESHSYNC_OK
+            : pins_add_output(
+                  pins,
+                  MSY_GIT_ARGS("for-each-ref", "--format=^%(objectname)", patterns[0], patterns[1]),
+                  &pins->trunks);
+    msy_buf_reset(&pins->input);
+    (void)msy_buf_append(&pins->input, pins->trunks.data, pins->trunks.len);
+    (void)msy_buf_append(&pins->input, pins->branches.data, pins->branches.len);
+    status = status == MESHSYNC_OK
+                 ? pins_ask(pins, MSY_GIT_ARGS("rev-list", "--stdin"), &pins->input)
+                 : status;
+    size_t at = 0;
+    for (const char *id; status == MESHSYNC_OK && (id = pins_next(&pins->out, &at, '\n'));) {
+        pins_add_word(&pins->commits, id);
     }
     return status;
 }
@@ -325,6 +361,8 @@ static meshsync_status pins_read_objects(struct pins *pins)
 static meshsync_status pins_find(struct pins *pins)
 {
     meshsync_status status = msy_wc_git_each_worktree(pins->call, pins_add_worktree, pins);
+    status =
+        status == MESHSYNC_OK ? msy_wc_branches_find(pins->call, &pins->out, &pins->names) : status;
     if (status == MESHSYNC_OK && !msy_wc_has_flag(pins->call, MESHSYNC_WORKCOPY_OFFLINE)) {
         status = pins_add_remotes(pins);
     }
@@ -337,6 +375,7 @@ static meshsync_status pins_find(struct pins *pins)
                                  &pins->branches);
     }
     status = status == MESHSYNC_OK ? pins_add_merge_bases(pins) : status;
+    status = status == MESHSYNC_OK ? pins_add_unmerged(pins) : status;
     status = status == MESHSYNC_OK ? pins_list_trees(pins) : status;
     status = status == MESHSYNC_OK ? pins_add_trees(pins) : status;
     return status == MESHSYNC_OK ? pins_read_objects(pins) : status;
@@ -345,8 +384,8 @@ static meshsync_status pins_find(struct pins *pins)
 meshsync_status msy_wc_git_each_pinned(struct msy_wc_call *call, msy_wc_pinned_fn visit, void *user)
 {
     struct pins pins = {.call = call, .visit = visit, .user = user};
-    struct msy_buf *const lists[] = {&pins.out, &pins.input, &pins.commits, &pins.branches,
-                                     &pins.objects};
+    struct msy_buf *const lists[] = {&pins.out,      &pins.input,   &pins.commits,
+                                     &pins.branches, &pins.objects, &pins.trunks};
     for (size_t i = 0; i < sizeof lists / sizeof(void *); i++) {
         msy_buf_init(lists[i], call->alloc, PINS_LIST_BYTES_MAX);
     }

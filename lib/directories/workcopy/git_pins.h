@@ -15,7 +15,8 @@ meshsync_status msy_wc_git_each_worktree(struct msy_wc_call *call, msy_wc_worktr
 /* `id` is the id of a version, or its start. It may repeat, or belong to another path. */
 typedef void (*msy_wc_pinned_fn)(void *user, meshsync_bytes id);
 /* Visits the versions that are pinned by a ref, a stash, a worktree or its index, a branch or tag
- * of a remote, or a commit where two branches fork. An offline call asks no remote. */
+ * of a remote, a commit where two branches fork, or one that a branch has and the default branch
+ * lacks. An offline call asks no remote. */
 meshsync_status msy_wc_git_each_pinned(struct msy_wc_call *call, msy_wc_pinned_fn visit,
                                        void *user);
 

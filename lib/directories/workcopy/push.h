@@ -68,6 +68,9 @@ meshsync_status msy_wc_push_setting(struct msy_wc_call *call, const char *collec
                                     const meshsync_condition *condition);
 /* Records the default branch in the space, for clones that have no origin/HEAD. */
 meshsync_status msy_wc_push_record_branch(struct msy_wc_push *push);
+/* Fills a zeroed struct. `answer` is a buffer for Git's output. */
+meshsync_status msy_wc_branches_find(struct msy_wc_call *call, struct msy_buf *answer,
+                                     struct msy_wc_branches *is);
 /* Makes the base "main" and the only head, unless the push is detached. */
 meshsync_status msy_wc_push_move_main(struct msy_wc_push *push);
 /* Tells whether the files came from the pin. Returns E_CONFLICT if its conflict is not merged. */

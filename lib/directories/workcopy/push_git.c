@@ -55,10 +55,9 @@ static meshsync_status branch_may_exist(struct msy_wc_call *call, const char *na
 }
 
 /* The default branch is origin's, or else the recorded one, or else the current one. */
-static meshsync_status branch_find(struct msy_wc_push *push, struct msy_buf *answer)
+meshsync_status msy_wc_branches_find(struct msy_wc_call *call, struct msy_buf *answer,
+                                     struct msy_wc_branches *is)
 {
-    struct msy_wc_call *call = push->call;
-    struct msy_wc_branches *is = &push->branches;
     meshsync_status status = branch_follow(call, "HEAD", BRANCH_LOCAL, answer, is->current);
     if (status == MESHSYNC_OK) {
         status = branch_follow(call, BRANCH_ORIGIN "HEAD", BRANCH_ORIGIN, answer, is->main);
@@ -97,7 +96,7 @@ meshsync_status msy_wc_push_ask_git(struct msy_wc_push *push)
         has_pin && !is_in_project
             ? msy_git_tracks(place->parent, place->pin_name, &push->follows_git, call->error)
             : MESHSYNC_OK;
-    status = status == MESHSYNC_OK ? branch_find(push, &answer) : status;
+    status = status == MESHSYNC_OK ? msy_wc_branches_find(call, &answer, &push->branches) : status;
     msy_buf_fini(&answer);
     if (status != MESHSYNC_OK && (has_pin || is_in_project)) {
         msy_wc_note(call, "only Git knows whether this push should move main; with `detach`, it "
