@@ -200,6 +200,9 @@ def shared_hooks(ada):
     ada.add({"a": b"edited"}, "q/d")
     done = git(ada, "switch", "--detach", "HEAD~", cwd="q")
     ada.checks.that(done.returncode != 0, "a checkout fails with its pull", done.stderr)
+    ada.git("switch", "main", cwd="q")
+    for one in done, git(ada, "switch", "--detach", "HEAD~", cwd="q"):
+        ada.checks.equal(one.stderr.count("have not followed"), 1, "each checkout says so once")
     ada.has({"a": b"edited"}, "the edit stays", "q/d")
     ada.git("switch", "main", cwd="q")
     ada.make({"b": b"new"}, "q/d")

@@ -18,6 +18,8 @@
 #include "workcopy/pin_merge.h"
 
 enum { HOOK_BUFFERS = 4, HOOK_BYTES_MAX = 1 << 30 }; /* The list of ten million files. */
+enum { HOOK_START_FIELD = 20 }; /* Of /proc/PID/stat, after the program's name. */
+#define HOOK_FAILED_NAME "hook-failed"
 
 struct hook {
     struct cli_context *ctx;
@@ -64,7 +66,79 @@ static bool hook_needs_pull(const char *pin)
              meshsync_workcopy_locate(pin, NULL, NULL, NULL) != MESHSYNC_E_NOT_FOUND));
 }
 
-static int hook_pull(struct hook *hook)
+/* One command of Git runs several hooks. The record's directory remembers a failed pull, as the
+ * exit code, Git's process with its start time, and the pin, so that no other repeats it. */
+struct hook_failure {
+    struct msy_wc_place place;
+    struct msy_wc_record record;
+};
+
+static bool hook_stamp(const char *process, const char *pin, struct msy_buf *stamp)
+{
+    char path[64], line[1024] = "";
+    size_t len = 0;
+    (void)snprintf(path, sizeof path, "/proc/%ld/stat", strtol(process, NULL, 10));
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    (void)(fd >= 0 && msy_fs_read(fd, line, sizeof line - 1, &len) == 0);
+    msy_fs_close(fd);
+    const char *started = strrchr(line, ')');
+    for (int i = 0; started != NULL && i < HOOK_START_FIELD; i++) {
+        started = strchr(started + 1, ' ');
+    }
+    msy_buf_reset(stamp);
+    return started != NULL && msy_buf_append_u8(stamp, 0) == MESHSYNC_OK &&
+           msy_buf_append(stamp, path, strlen(path)) == MESHSYNC_OK &&
+           msy_buf_append(stamp, started, 1 + strcspn(started + 1, " ")) == MESHSYNC_OK &&
+           msy_wc_read_file(AT_FDCWD, pin, stamp) == 0;
+}
+
+/* Stores `code` unless it is CLI_EXIT_DONE. Returns the code stored for this process. */
+static int hook_failure(struct hook *hook, const char *process, const char *pin, int code)
+{
+    struct msy_buf *stamp = &hook->buffers[1], *saved = &hook->buffers[2];
+    struct hook_failure *at = msy_new(&hook->alloc, sizeof *at);
+    if (at == NULL) {
+        return code;
+    }
+    msy_buf_reset(saved);
+    if (msy_wc_place_open(&at->place, &hook->alloc, pin, NULL) == MESHSYNC_OK &&
+        msy_wc_record_open(&at->record, &at->place, false, NULL) == MESHSYNC_OK &&
+        at->record.lock_fd >= 0 && hook_stamp(process, pin, stamp)) {
+        if (code != CLI_EXIT_DONE) {
+            stamp->data[0] = (uint8_t)code;
+            (void)msy_wc_write_file(at->record.dir_fd, HOOK_FAILED_NAME, HOOK_FAILED_NAME ".new",
+                                    msy_buf_bytes(stamp));
+        } else if (msy_wc_read_file(at->record.dir_fd, HOOK_FAILED_NAME, saved) == 0 &&
+                   saved->len == stamp->len &&
+                   memcmp(saved->data + 1, stamp->data + 1, stamp->len - 1) == 0) {
+            code = saved->data[0];
+        }
+    }
+    msy_wc_record_close(&at->record);
+    msy_wc_place_close(&at->place);
+    msy_free(&hook->alloc, at, sizeof *at);
+    return code;
+}
+
+static int hook_pull_once(struct hook *hook, const char *process, char *pin)
+{
+    int code = hook_failure(hook, process, pin, CLI_EXIT_DONE);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    versions_choose_node(hook->ctx, pin);
+    code = cmd_pull(hook->ctx, 1, &pin);
+    if (code != CLI_EXIT_DONE && !hook->ctx->json) {
+        io_errf(&hook->ctx->io,
+                "note: Git has changed %s, but the files have not followed; continue with "
+                "'meshnode pull'\n",
+                pin);
+    }
+    return code != CLI_EXIT_DONE ? hook_failure(hook, process, pin, code) : code;
+}
+
+/* `process` is the id of Git's process, or "". */
+static int hook_pull(struct hook *hook, const char *process)
 {
     struct msy_buf *pins = &hook->buffers[0];
     const meshsync_status status = msy_git_ask(
@@ -74,15 +148,8 @@ static int hook_pull(struct hook *hook)
     for (size_t at = 0; status == MESHSYNC_OK && at < pins->len; at += strlen(last) + 1) {
         char *pin = (char *)pins->data + at;
         if (strcmp(pin, last) != 0 && hook_needs_pull(pin)) { /* A conflict has several stages. */
-            versions_choose_node(hook->ctx, pin);
-            const int own = cmd_pull(hook->ctx, 1, &pin);
+            const int own = hook_pull_once(hook, process, pin);
             code = code == CLI_EXIT_DONE ? own : code;
-            if (own != CLI_EXIT_DONE && !hook->ctx->json) {
-                io_errf(&hook->ctx->io,
-                        "note: Git has changed %s, but the files have not followed; continue with "
-                        "'meshnode pull'\n",
-                        pin);
-            }
         }
         last = pin;
     }
@@ -284,7 +351,7 @@ static int hook_run(struct hook *hook, const char *name, int argc, char **argv)
         io_printf(&hook->ctx->io, "* Unmerged path %s\n", argv[0]);
         return CLI_EXIT_DONE;
     }
-    return strcmp(name, "pull") == 0 && argc == 0    ? hook_pull(hook)
+    return strcmp(name, "pull") == 0 && argc <= 1    ? hook_pull(hook, argc > 0 ? argv[0] : "")
            : strcmp(name, "check") == 0 && argc == 0 ? hook_check(hook)
            : strcmp(name, "merge") == 0 && argc == 5 ? hook_merge(hook, argv)
            : strcmp(name, "diff") == 0 && argc >= 7

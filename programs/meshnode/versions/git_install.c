@@ -28,7 +28,7 @@
 #define SETUP_IF "meshsync=$(git config --local " SETUP_KEY "); then\n"
 #define SETUP_CALL "\"$(git config --local " SETUP_KEY ")\" git hook "
 /* The rest of the hook still runs after a failure. */
-#define SETUP_PULL "    \"$meshsync\" git hook pull </dev/null || trap 'exit 1' EXIT\n"
+#define SETUP_PULL "    \"$meshsync\" git hook pull \"$PPID\" </dev/null || trap 'exit 1' EXIT\n"
 enum { SETUP_FILE_BYTES_MAX = 1 << 20 }; /* A larger hook is no script. */
 
 static const char setup_script[] = "#!/bin/sh\n# Created by 'meshnode git install'.\n";
