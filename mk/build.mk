@@ -192,6 +192,7 @@ $(O)/meshnode: $(call objects,$(TEST_TSAN))
 $(O)/meshnode: HTTP_LIBS = $(call objects,$(TEST_TSAN))
 endif
 
+$(O)/tests/%/fuzz_git_output: private MESHNODE_LIBS += -Wl,--wrap=msy_git_run,--wrap=msy_git_ask
 $(FUZZERS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/fuzz/libsupport.a $(O)/libdrivers.a \
     $(O)/libmeshnode.a $(ML_STATIC) $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)

@@ -17,12 +17,11 @@
 #include "fs/tree.h"
 #include "node/git_run.h"
 #include "values/values.h"
+#include "versions/git_block.h"
 #include "versions/versions.h"
 #include "workcopy/record.h"
 
 #define SETUP_KEY "meshsync.program"
-#define SETUP_BEGIN "# meshsync begin: 'meshnode git uninstall' removes these lines.\n"
-#define SETUP_END "# meshsync end\n"
 #define SETUP_KEPT ".before-meshsync"
 #define SETUP_VIEW "before-meshsync"
 #define SETUP_IF "meshsync=$(git config --local " SETUP_KEY "); then\n"
@@ -62,30 +61,6 @@ static meshsync_status setup_ask(struct setup *setup, const char *top, const cha
 }
 
 /* ---- Files ---- */
-
-/* Sets setup->after to setup->before, with `lines` as the block at `at` unless they are NULL. */
-static int setup_edit(struct setup *setup, size_t at, const char *lines)
-{
-    const uint8_t *text = setup->before.len > 0 ? setup->before.data : (const uint8_t *)"";
-    const size_t len = setup->before.len;
-    const uint8_t *begin = memmem(text, len, SETUP_BEGIN, strlen(SETUP_BEGIN));
-    at = begin != NULL ? (size_t)(begin - text) : at;
-    const uint8_t *end = memmem(text + at, len - at, SETUP_END, strlen(SETUP_END));
-    if ((begin == NULL) != (end == NULL)) {
-        return EBADMSG;
-    }
-    const size_t rest = end != NULL ? (size_t)(end - text) + strlen(SETUP_END) : at;
-    msy_buf_reset(&setup->after);
-    const size_t start = msy_buf_begin(&setup->after);
-    (void)msy_buf_append(&setup->after, text, at);
-    if (lines != NULL) {
-        (void)msy_buf_append(&setup->after, SETUP_BEGIN, strlen(SETUP_BEGIN));
-        (void)msy_buf_append(&setup->after, lines, strlen(lines));
-        (void)msy_buf_append(&setup->after, SETUP_END, strlen(SETUP_END));
-    }
-    (void)msy_buf_append(&setup->after, text + rest, len - rest);
-    return msy_buf_end(&setup->after, start) == MESHSYNC_OK ? 0 : ENOMEM;
-}
 
 static bool setup_leaves(const struct setup *setup, const char *text)
 {
@@ -136,33 +111,13 @@ static meshsync_status setup_outcome(struct setup *setup, const char *name, int 
 
 /* ---- Hooks ---- */
 
-/* Returns the length of the first line of a script for a POSIX shell, or else 0. */
-static size_t setup_shell_line(const struct msy_buf *text)
-{
-    static const char *const shells[] = {"sh", "bash", "dash", "ksh", "zsh"};
-    char line[256] = "";
-    const uint8_t *end = text->len > 0 ? memchr(text->data, '\n', text->len) : NULL;
-    const size_t len = end != NULL ? (size_t)(end - text->data) : sizeof line;
-    memcpy(line, end != NULL ? (const void *)text->data : "", len < sizeof line ? len : 0);
-    char *rest = NULL;
-    const char *word = strncmp(line, "#!", 2) == 0 ? strtok_r(line + 2, " \t", &rest) : NULL;
-    word = word != NULL && strrchr(word, '/') != NULL ? strrchr(word, '/') + 1 : NULL;
-    word = word != NULL && strcmp(word, "env") == 0 ? strtok_r(NULL, " \t", &rest) : word;
-    for (size_t i = 0; word != NULL && i < sizeof shells / sizeof *shells; i++) {
-        if (strcmp(word, shells[i]) == 0) {
-            return len + 1;
-        }
-    }
-    return 0;
-}
-
 /* These two return an errno value. */
 static int setup_add_hook(struct setup *setup, const char *name, const char *kept,
                           const char *lines)
 {
     struct stat found;
     int failure = msy_wc_read_file(setup->dir_fd, name, &setup->before);
-    if (failure != 0 || setup_shell_line(&setup->before) == 0 ||
+    if (failure != 0 || git_block_shell_line(&setup->before) == 0 ||
         msy_fs_access(setup->dir_fd, name, X_OK) != 0) {
         const bool has_kept = fstatat(setup->dir_fd, kept, &found, AT_SYMLINK_NOFOLLOW) == 0;
         if (failure != ENOENT &&
@@ -175,7 +130,8 @@ static int setup_add_hook(struct setup *setup, const char *name, const char *kep
             return ENOMEM;
         }
     }
-    failure = setup_edit(setup, setup_shell_line(&setup->before), lines);
+    failure =
+        git_block_edit(&setup->before, &setup->after, git_block_shell_line(&setup->before), lines);
     return failure == 0 ? setup_write(setup, name, 0777) : failure;
 }
 
@@ -185,7 +141,7 @@ static int setup_remove_hook(struct setup *setup, const char *name, const char *
     if (failure != 0) {
         return failure == EACCES || failure == EIO || failure == ENOMEM ? failure : 0;
     }
-    if ((failure = setup_edit(setup, 0, NULL)) != 0) {
+    if ((failure = git_block_edit(&setup->before, &setup->after, 0, NULL)) != 0) {
         return failure;
     }
     if (setup_leaves(setup, setup_chain) &&
@@ -344,8 +300,8 @@ static meshsync_status setup_attributes(struct setup *setup)
     msy_buf_reset(&setup->before);
     int failure = msy_wc_read_file(setup->dir_fd, name, &setup->before);
     if (failure == 0 || failure == ENOENT) {
-        failure =
-            setup_edit(setup, 0, setup->installs ? "*.mesh merge=meshsync diff=meshsync\n" : NULL);
+        failure = git_block_edit(&setup->before, &setup->after, 0,
+                                 setup->installs ? "*.mesh merge=meshsync diff=meshsync\n" : NULL);
     }
     if (failure == 0 && setup->after.len == 0 && setup->before.len > 0) {
         failure = unlinkat(setup->dir_fd, name, 0) == 0 ? 0 : errno;
