@@ -23,6 +23,7 @@ from s3_servers import Minio  # noqa: E402
 
 JOBS = int(sys.argv[2]) if sys.argv[2:] else 20
 DAYS_AFTER = {"Go back": 8, "Work on a Git branch": 4, "Resolve a conflict": 8}
+OTHER_PATHS = {"model/weights.txt": "0.5\n" * 2000, "scores/accuracy.txt": "0.93\n"}
 BUILD_IMAGES = """import os, pathlib, random
 for part, count in (("train", 24), ("val", 6)):
     os.makedirs(f"images/{part}")
@@ -57,7 +58,7 @@ class Stored:
         self.url, self.env = url, env
 
     def adapt(self, line):
-        return line.replace("--tag v1", f"--tag v1 --to {self.url}").replace(
+        return line.replace("project create", f"project create --to {self.url}").replace(
             "prune images", "prune images --grace 0")
 
     def invite(self, owner, words):
@@ -108,6 +109,7 @@ class Month:
                 machine.write("repo/build_images.py", BUILD_IMAGES)
                 self.must(machine, "git add . && git commit -m Start && git push && "
                                    "python3 build_images.py")
+                machine.write("repo/model/weights.txt", OTHER_PATHS["model/weights.txt"])
 
     def machine(self, name):
         machine = Machine(self.place, name)
@@ -129,6 +131,12 @@ class Month:
         got = files(machine)
         self.checks.equal(sorted(name for name in {*got, *wanted}
                                  if got.get(name) != wanted.get(name)), [], f"{what}: wrong files")
+
+    def others(self, machine, what):
+        pinned = {name: text for name, text in OTHER_PATHS.items()
+                  if machine.text(f"repo/{os.path.dirname(name)}.mesh")}
+        self.checks.equal({name: machine.text(f"repo/{name}") for name in pinned}, pinned,
+                          f"{what}: the other paths")
 
     def pushed(self, who, words, tree):
         version, = ids(self.people[who].text("repo/images.mesh"))
@@ -181,12 +189,14 @@ class Month:
             said = answer.out + answer.err
             self.checks.that(not re.search(r"warning|\bspace\b|collection", said),
                              f"{line} speaks of paths and versions", answer)
-        if code == 0 and words[1] == "push":
+        if code == 0 and words[1] == "push" and "scores" not in words:
             self.pushed(who, words, wanted)
             self.checks.equal(machine.must("status", "repo/images", "--json").one()["latest"],
                               self.names["main"], f"main after {line}")
         elif code == 0 and words[1] in ("pull", "clone"):
             wanted = self.pulled(who, words, wanted, ids(pin))
+            if "images" not in words:
+                self.others(machine, line)
         else:
             self.checks.equal(machine.text("repo/images.mesh"), pin, f"{line} keeps the pin")
         self.same(machine, wanted, line)
@@ -230,6 +240,8 @@ class Month:
             else:
                 self.checks.that(answer.code == code, f"a job exits with {code}", answer)
             self.same(job, {} if answer.code else self.trees[version], "a job")
+            if code == 0:
+                self.others(job, "a job")
             self.checks.equal((self.must(job, "git status --porcelain"),
                                list(job.home.rglob("identity.key"))), ("", []), "a job's traces")
             shutil.rmtree(job.home)
@@ -255,7 +267,8 @@ class Month:
             ada.must("pull", "repo/images", "--at", version)
             self.same(ada, self.trees[version], "a kept version")
         self.checks.equal(set(self.must(ada, "git log --all --name-only --format=").split())
-                          - {".gitignore"}, {"build_images.py", "images.mesh"}, "Git has no data")
+                          - {".gitignore"}, {"build_images.py", ".meshproject", "images.mesh",
+                                             "model.mesh", "scores.mesh"}, "Git has no data")
 
 
 def test(checks):
