@@ -198,6 +198,7 @@ def untrusted(ada):
     ben.checks.that(not (ben.home / "meshnode-data").exists(), "a refusal makes no node")
     file, before = ada.text("p/.meshproject"), read_tree(ada.home.parent / "own")
     project = ada.pin("images")["id"]
+    shutil.rmtree(ada.home / "p/.meshwork/.meshproject")  # As in a new checkout.
     for text, says in ((file.replace(project, "0" * 32), "has not joined"),
                        (file.replace(project, ada.pin("own")["id"]), "names no project"),
                        (file + "collection: images\n", "may not set"),
@@ -222,6 +223,27 @@ def untrusted(ada):
     ada.fails("needs a Git work tree", "project", "create", cwd=".")
 
 
+def replaced(ada):
+    """A member of two projects publishes to the one that the checkout has used."""
+    ada.write("blocked", "")
+    ada.fails("blocked", "project", "create", "--to", ada.home / "blocked/storage")
+    found(ada, {"images": TREES["images"]})
+    ada.checks.equal(ada.spaces(), 1, "a repeat finishes a failed creation")
+    first = ada.text("p/.meshproject")
+    (ada.home / "p/.meshproject").unlink()
+    ada.does("project", "create")
+    ada.checks.equal(ada.spaces(), 2, "a new project does not inherit the former team")
+    ada.write("p/.meshproject", first)
+    ada.fill({"new": {"a": noise(9)}})
+    for words in (("push", "new"), ("share", "--read-key", "ci"),
+                  ("project", "create", "--to", ada.place.path("other"))):
+        ada.fails("names another project", *words)
+    ada.does("push", "images")
+    ada.does("project", "create")
+    ada.does("push", "new")
+    ada.checks.equal(ada.pin("new")["id"], ada.pin("images")["id"], "the user has accepted it")
+
+
 def same_name(ada):
     found(ada, {"images": TREES["images"]})
     ben = join(ada, "ben")
@@ -235,6 +257,14 @@ def same_name(ada):
     ada.does("git", "install")
     ada.git("pull", "-q", "--no-rebase", "--no-edit", str(ben.home / "p"), "b")
     ada.has({"a": noise("a"), "b": noise("b")}, "two first pushes merge", "p/new")
+    ben.git("switch", "-qc", "c", "main")
+    for member, name in (ada, "a"), (ben, "c"):  # This time the second one knows of the first.
+        member.fill({"next": {name: noise(name)}, f"only-{name}": {name: b"1"}})
+        member.does("push", "next", f"only-{name}")
+        member.git("add", "next.mesh", f"only-{name}.mesh")
+        member.git("commit", "-m", "next")
+    ada.git("pull", "-q", "--no-rebase", "--no-edit", str(ben.home / "p"), "c")
+    ada.has_all({"next": {"a": noise("a"), "c": noise("c")}, "only-c": {"c": b"1"}}, "the hooks")
     # A renamed path keeps its history, and its former name gets a new one.
     ada.git("mv", "images.mesh", "photos.mesh")
     (ada.home / "p/images").rename(ada.home / "p/photos")
@@ -280,7 +310,7 @@ def served(ada):
 
 
 def test(checks):
-    for case in team, histories, elsewhere, separate, untrusted, same_name, served:
+    for case in team, histories, elsewhere, separate, untrusted, replaced, same_name, served:
         if case.__name__ in sys.argv[1:] or not sys.argv[1:]:
             with Place(f"one-team-{case.__name__}") as place:
                 ada = Member(checks, place, "ada")

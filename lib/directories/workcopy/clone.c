@@ -364,7 +364,8 @@ static meshsync_status clone_work(struct clone *clone, const char *text)
         is_key ? MESHSYNC_OK : msy_ticket_decode(text, strlen(text), &clone->ticket, call->error);
     /* Opening the key explains what is wrong with it. */
     if (status == MESHSYNC_OK && clone->path[0] == '\0' &&
-        (!is_key || msy_read_key_decode(text, strlen(text), &clone->ticket, NULL) == MESHSYNC_OK)) {
+        (!is_key || msy_read_key_decode(text, strcspn(text, MSY_KEY_SEPARATORS), &clone->ticket,
+                                        NULL) == MESHSYNC_OK)) {
         status = clone_find_project(clone, &has_file);
     }
     if (status == MESHSYNC_OK && !is_key && (has_file || clone->pins->len > 0)) {

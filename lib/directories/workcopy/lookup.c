@@ -58,6 +58,8 @@ static meshsync_status lookup_read(struct lookup_copy *copy, const char *given,
                                     has_pin || has_base ? error : NULL);
         if (!has_pin && !has_base) {
             status = pinned == MESHSYNC_E_TYPE ? MESHSYNC_E_NOT_FOUND : pinned;
+        } else if (status == MESHSYNC_OK && found->is_project) {
+            status = msy_wc_project_refuse_swapped(&copy->place, found->space, error);
         }
     }
     msy_wc_record_close(&copy->record);

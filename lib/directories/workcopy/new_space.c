@@ -58,8 +58,7 @@ static bool new_space_is_unused(meshsync_space *space, const char *own)
     return status == MESHSYNC_E_END;
 }
 
-/* True if an attempt of any kind has ended before it had data, a version or a ticket. */
-static bool new_space_is_abandoned(meshsync_space *space)
+bool msy_wc_space_is_abandoned(meshsync_space *space)
 {
     meshsync_space_info info = {.size = sizeof info};
     meshsync_collection_info found = {.size = sizeof found};
@@ -127,7 +126,7 @@ meshsync_status msy_wc_create_space(meshsync_node *node, const struct msy_wc_new
                 break;
             }
             /* A push and a share lay their spaces out differently. */
-            if (!new_space_is_abandoned(found) ||
+            if (!msy_wc_space_is_abandoned(found) ||
                 meshsync_space_leave(found, MESHSYNC_LEAVE_DISCARD, NULL) != MESHSYNC_OK) {
                 continue;
             }

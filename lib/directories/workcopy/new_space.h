@@ -23,6 +23,8 @@ struct msy_wc_new_space {
 /* Takes and returns public handles. */
 meshsync_status msy_wc_create_space(meshsync_node *node, const struct msy_wc_new_space *wanted,
                                     meshsync_space **space, meshsync_error *error);
+/* True if an attempt of any kind has ended before it had data, a version or a ticket. */
+bool msy_wc_space_is_abandoned(meshsync_space *space);
 /* Leaves and erases a space that a refused clone has just joined. Returns false if it stays, as
  * after a ticket with a use limit, which would not admit the next attempt. */
 bool msy_wc_undo_join(meshsync_space *space);

@@ -22,6 +22,10 @@ static meshsync_status founding_open(struct msy_wc_call *call, bool has_file)
         status = msy_wc_find_space(call, has_file ? call->pin.space : call->record.state.space,
                                    &call->space);
     }
+    /* Somebody who has deleted the file may want to leave the former team behind. */
+    if (!has_file && call->space != NULL && !msy_wc_space_is_abandoned(call->space)) {
+        call->space = NULL;
+    }
     if (has_file && call->space == NULL &&
         (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND)) {
         return msy_fail(call->error, MESHSYNC_E_EXISTS,

@@ -38,24 +38,49 @@ meshsync_status msy_wc_project_read(struct msy_alloc *alloc, char directory[PATH
     return status;
 }
 
-void msy_wc_project_node(struct msy_alloc *alloc, const char *directory, const uint8_t *space,
-                         char node[PATH_MAX])
+/* Returns true if the work tree's record names another space. Otherwise sets `node`, unless that is
+ * NULL. A record that cannot be read names nothing. */
+static bool project_recall(struct msy_alloc *alloc, const char *directory, const uint8_t *space,
+                           char *node)
 {
     struct {
         struct msy_wc_place place;
         struct msy_wc_record record;
     } *own = msy_new(alloc, sizeof *own);
     if (own == NULL) {
-        return;
+        return false;
     }
-    if (msy_wc_place_open_project(&own->place, alloc, directory, NULL) == MESHSYNC_OK &&
+    const bool exists =
+        msy_wc_place_open_project(&own->place, alloc, directory, NULL) == MESHSYNC_OK &&
         msy_wc_record_open(&own->record, &own->place, false, NULL) == MESHSYNC_OK &&
-        memcmp(own->record.state.space, space, MESHSYNC_SPACE_ID_BYTES) == 0) {
+        own->record.exists;
+    const bool is_other =
+        exists && memcmp(own->record.state.space, space, MESHSYNC_SPACE_ID_BYTES) != 0;
+    if (exists && !is_other && node != NULL) {
         memcpy(node, own->record.state.node, PATH_MAX);
     }
     msy_wc_record_close(&own->record);
     msy_wc_place_close(&own->place);
     msy_free(alloc, own, sizeof *own);
+    return is_other;
+}
+
+void msy_wc_project_node(struct msy_alloc *alloc, const char *directory, const uint8_t *space,
+                         char node[PATH_MAX])
+{
+    (void)project_recall(alloc, directory, space, node);
+}
+
+meshsync_status msy_wc_project_refuse_swapped(const struct msy_wc_place *place,
+                                              const uint8_t *space, meshsync_error *error)
+{
+    return !project_recall(place->alloc, place->parent, space, NULL)
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_STATE,
+                          MSY_WC_PROJECT_NAME
+                          " names another project than this checkout has used; "
+                          "restore the file, or accept that project by cloning its ticket or by "
+                          "creating it again without `to`");
 }
 
 meshsync_status msy_wc_project_open(struct msy_wc_call *call, const char *directory, bool writes)
@@ -76,6 +101,9 @@ meshsync_status msy_wc_project_open(struct msy_wc_call *call, const char *direct
     memcpy(call->scratch, call->place.parent, PATH_MAX);
     status = call->pin_error.status =
         msy_wc_project_read(call->alloc, call->scratch, &call->pin, &call->pin_error);
+    if (status == MESHSYNC_OK && (!writes || call->options.to != NULL)) {
+        return msy_wc_project_refuse_swapped(&call->place, call->pin.space, call->error);
+    }
     if (status == MESHSYNC_OK || (status == MESHSYNC_E_NOT_FOUND && writes)) {
         return MESHSYNC_OK;
     }

@@ -159,8 +159,10 @@ static meshsync_status push_open_space(struct msy_wc_call *call, bool *is_new)
                                  ? msy_wc_open_space(call, access)
                                  : MESHSYNC_E_NOT_FOUND;
     if (status == MESHSYNC_E_NOT_FOUND && (has_pin || is_partial)) {
-        msy_wc_note(call, "to start a new history of %s instead, delete its pin and push again",
-                    call->shown);
+        if (call->collection[0] == '\0') {
+            msy_wc_note(call, "to start a new history of %s instead, delete its pin and push again",
+                        call->shown);
+        }
         return status;
     }
     if (status != MESHSYNC_E_NOT_FOUND) {

@@ -52,7 +52,7 @@ static meshsync_status member_enter(struct msy_wc_call *call, struct member *mem
         msy_wc_collection_for(member->path, 0, call->collection);
     }
     memcpy(call->pin.collection, call->collection, sizeof call->collection);
-    return MESHSYNC_OK;
+    return msy_wc_project_refuse_swapped(&call->place, call->pin.space, call->error);
 }
 
 meshsync_status msy_wc_push_find_project(struct msy_wc_call *call, bool *is_new)
