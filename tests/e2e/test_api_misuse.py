@@ -81,10 +81,12 @@ quarantine_open:proposed profile_rows:profile branch_create:options branch_merge
 branch_next:related cold_flush:options
 workcopy_pull:path workcopy_clone:path workcopy_diff:before workcopy_diff:after
 workcopy_push:path workcopy_status:path workcopy_find:name workcopy_list:name workcopy_read:name
-workcopy_close:reader
+workcopy_close:reader workcopy_locate:path workcopy_project_create:directory
+workcopy_collection_log:collection workcopy_collection_diff:collection
 """.split() + [f"workcopy_{name}:{parameter}" for parameter in ("options", "report")
                for name in ("push", "pull", "clone", "status", "log", "diff", "prune", "locate",
-                            "space_log", "space_diff", "report_free", "open", "open_named")]
+                            "space_log", "space_diff", "report_free", "open", "open_named",
+                            "project_create", "collection_log", "collection_diff")]
 
 
 class Bytes(ctypes.Structure):

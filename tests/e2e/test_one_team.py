@@ -6,6 +6,8 @@ cases."""
 import re
 import shutil
 import sys
+import tarfile
+from pathlib import Path
 
 from support import Place, main
 from working_copies import User, noise, read_tree
@@ -309,8 +311,23 @@ def served(ada):
     ci.has_all({path: TREES[path] for path in ("images", "tables")}, "a later storage")
 
 
+def kept(ada):
+    """Release 0.6 pushed TREES["images"] as `images` with the tag v1, and then a file `c`. It also
+    pushed TREES["tables"] as `My Tables`. The node is in the checkout."""
+    with tarfile.open(Path(__file__).parents[1] / "vectors/project-1.tar.xz") as archive:
+        archive.extractall(ada.home / "p")
+    ada.checks.equal([line["files"] for line in ada.does("status", "--json").lines()], [[], []],
+                     "the records belong to the pins")
+    ada.does("pull", "images", "--at", "v1")
+    ada.has(TREES["images"], "a kept tag", "p/images")
+    (ada.home / "p/My Tables.mesh").unlink()
+    shutil.rmtree(ada.home / "p/.meshwork/My Tables")
+    ada.does("push", "My Tables")
+    ada.checks.equal(len(ada.log("My Tables")), 2, "a path still gets the same collection")
+
+
 def test(checks):
-    for case in team, histories, elsewhere, separate, untrusted, replaced, same_name, served:
+    for case in team, histories, elsewhere, separate, untrusted, replaced, same_name, served, kept:
         if case.__name__ in sys.argv[1:] or not sys.argv[1:]:
             with Place(f"one-team-{case.__name__}") as place:
                 ada = Member(checks, place, "ada")

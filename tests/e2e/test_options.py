@@ -317,7 +317,7 @@ def refused(trials, name, table, running):
         if name not in (*WITHOUT_NODE, "run", "restore", "shrink", "repair", "encrypt",
                         "key protect", "key rotate", "key discard", "share", "clone",
                         "audit verify", "migrate", "push", "pull", "log", "ls", "cat",
-                        "prune") and (
+                        "prune", "project create") and (
                 says or not data and "--file" not in line) and not line.startswith("-d"):
             answer = ask(running.folder, [*trials.words(line), "--json"])
             checks.that(answer.code > 0 and says in answer.err, f"{line}, by the socket", answer)
@@ -341,7 +341,8 @@ def repeated_elsewhere(trials, name):
         base = setting(spec, spec.options[words[0]])[0] if words[0] in alone else spec.base
         # --no-create on a missing folder stops a run before it reaches the network.
         answer = trials.run(folder, f"{'sync' if name == 'sync' else base} {twice}", spec.data,
-                            "missing" if name in ("run", "share", "clone", "push") else "node")
+                            "missing" if name in ("run", "share", "clone", "push", "project create")
+                            else "node")
         for word in words:
             trials.checks.that(answer.code != 2 and f"--{word} is repeated" in answer.err,
                                f"{name} --{word} twice", answer)

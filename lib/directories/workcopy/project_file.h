@@ -13,8 +13,8 @@ meshsync_status msy_wc_project_read(struct msy_alloc *alloc, char directory[PATH
  * project of this space. Leaves `node` alone if there is none. */
 void msy_wc_project_node(struct msy_alloc *alloc, const char *directory, const uint8_t *space,
                          char node[PATH_MAX]);
-/* Returns E_STATE if the work tree has created or joined another project. A commit must not send new
- * paths or tickets to a different team that the user happens to be in. */
+/* Returns E_STATE if the work tree has created or joined another project. A commit must not send
+ * new paths or tickets to a different team that the user happens to be in. */
 meshsync_status msy_wc_project_refuse_swapped(const struct msy_wc_place *place,
                                               const uint8_t *space, meshsync_error *error);
 
