@@ -217,7 +217,7 @@ class Client(list):
 CALLS = {
     "push": lambda w: dict(w.pushed | REMOTE, tag="v", message="m", only=None, force=False,
                            detach=False, copy_links=False, approve=False, progress=False, to=None,
-                           replace_unpulled=False),
+                           replace_unpulled=False, key=None),
     "pull": lambda w: dict(w.pushed | REMOTE, at="main", only=None, force=False, merge=False,
                            allow_erased=False, no_files=False, fetch=False, key=None,
                            progress=False),
@@ -230,7 +230,7 @@ CALLS = {
                            lines=False, progress=False),
     "prune": lambda w: dict(w.pushed | REMOTE, keep=1, dry_run=False, grace=0),
     "Space.create_read_key": lambda w: dict(name="ci"),
-    "Space.create_write_key": lambda w: dict(name="ci"),
+    "Space.create_write_key": lambda w: w.Space.upgrade(version=4) or dict(name="ci"),
     "Space.revoke_read_key": lambda w: w.Space.create_read_key("ci") and dict(name="ci"),
     "Node.budget": lambda w: w.task_settings and dict(name="b"),
     "Node.set_budget": lambda w: dict(name="b", epsilon=1.0, delta=1e-6, spent=0.5),
