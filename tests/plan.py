@@ -166,6 +166,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_folder_retention", "e2e/test_folder_restore",
         "e2e/test_absent_members", "e2e/test_sync_results",
         "e2e/test_folder_layout", "e2e/test_projects", "e2e/test_pull", "e2e/test_pull_faults",
+        "e2e/test_project_commands",
         "e2e/test_read_keys", "e2e/test_http_versions", "e2e/test_http_limits", "e2e/test_gateway",
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",

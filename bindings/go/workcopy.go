@@ -85,6 +85,7 @@ type PathReport struct {
 	Path                     string
 	Directory                string // The node's folder.
 	Space                    string // The space that holds the versions.
+	Collection               string // That of a project's path, or empty for any other path.
 	Version                  string // The version on which the path is now based.
 	Pinned                   string
 	Latest                   string // The version "main", or empty if there are several heads.
@@ -149,7 +150,8 @@ func copyPathReport(r *raw.WorkcopyReport) PathReport {
 		Reason: r.Error.Reason(), Message: sentence(&r.Error.Message[0])}
 	return PathReport{Path: raw.GoString(r.Path), Directory: raw.GoString(r.Directory),
 		Space: raw.GoString(r.Space), Version: raw.GoString(r.Version),
-		Pinned: raw.GoString(r.Pinned), Latest: raw.GoString(r.Latest),
+		Collection: raw.GoString(r.Collection),
+		Pinned:     raw.GoString(r.Pinned), Latest: raw.GoString(r.Latest),
 		Versions: copyItems(r.Versions, r.VersionsCount, copyPathVersion),
 		Files:    copyItems(r.Files, r.FilesCount, file),
 		Notes:    copyItems(r.Notes, r.NotesCount, sentence),
@@ -239,6 +241,15 @@ func (o *PathOptions) all(ctx context.Context, fn pathCommand) (reports []PathRe
 func (o *PathOptions) one(ctx context.Context, fn pathCommand) (PathReport, error) {
 	reports, err := o.all(ctx, fn)
 	return append(reports, PathReport{Err: err})[0], err
+}
+
+// CreateProject gives all paths of the Git work tree around a directory one team, one ticket and
+// one key, and writes .meshproject. The option To gives the project a storage. The last note of the
+// report names the file with the recovery key.
+func CreateProject(ctx context.Context, directory string, options *PathOptions) (PathReport, error) {
+	return options.one(ctx, func(c *raw.Call, o *raw.WorkcopyOptions, out **raw.WorkcopyReport) {
+		c.WorkcopyProjectCreate(c.CString(directory), o, out)
+	})
 }
 
 // Push records exactly what is in a directory or file, and writes its pin PATH.mesh. It gives

@@ -66,6 +66,23 @@ func TestPushAndPull(t *testing.T) {
 	fails(t, errOf(os.Stat("e/b")), os.ErrNotExist)
 }
 
+func TestProject(t *testing.T) {
+	home := t.TempDir()
+	work, options := home+"/work", &PathOptions{Directory: home + "/node"}
+	check(exec.Command("git", "init", "-q", work).Run())
+	project := must(CreateProject(ctx, work, options))
+	equal(t, project.Created, true)
+	for _, name := range []string{"a", "b"} {
+		path := work + "/" + name
+		check(os.WriteFile(path, []byte(name), 0o666))
+		pushed := must(Push(ctx, path, options))
+		equal(t, pushed.Space+" "+pushed.Collection, project.Space+" "+name)
+		check(os.Remove(path))
+		must(Pull(ctx, path, options))
+		equal(t, string(must(os.ReadFile(path))), name)
+	}
+}
+
 func TestPushToDirectory(t *testing.T) {
 	home := t.TempDir()
 	path, node, disk, moved := home+"/f", home+"/node", home+"/disk", home+"/moved"

@@ -80,6 +80,7 @@ static const struct {
      ",folder remove,folder status,folder sync,folder get,folder release,folder restore,folder "
      "approve,",
      "C", "select the folder of this collection"},
+    {CLI_OPT_COLLECTION, ",tag,", "C", "use the tags of the project's path with this collection"},
     {CLI_OPT_LIST, ",folder status,", "KIND",
      "list all paths of one kind: conflict, problem, held, pending, absent, renamed or old"},
     {CLI_OPT_PEERS, ",folder sync,", "K", "also wait until K peers have the folder's files"},
@@ -133,6 +134,7 @@ static const struct {
     {"e", CLI_OPT_EXCHANGE, ",run,"},
     {"c", CLI_OPT_COMPACTABLE, ",space create,"},
     {"co", CLI_OPT_COMPACTABLE, ",space create,"},
+    {"c", CLI_OPT_CHECK, ",tag,"},
     {"s", CLI_OPT_SINCE, ",bundle create,"},
     {"s", CLI_OPT_SINCE_TIME, ",history,undo,"},
     {"se", CLI_OPT_SEPARATOR, ",import,export,"},

@@ -405,6 +405,7 @@ COMMANDS = {
         "as": Option("old", "older", "missing"), "note": Option("a", "b", "\udcff"),
         "at": replace(AT, probe="get s r k1 --at new"),
         "anyway": Option(shown_by="tests/e2e/test_folder_results.py"),
+        "collection": Option("a", "b", shown_by="tests/e2e/test_project_commands.py", alone=True),
         "delete": Option(base="tag s old"), "check": Option(base="tag s old")}),
     "undo": Command("undo s --to old", {
         "to": replace(AT, base="undo s"), "by": Option("{guest}", "{self}", "nobody"),

@@ -282,6 +282,26 @@ def pushed_path(view):
     view.checks.that([path.read_bytes() for path in cached] == [data(f"{names[0]} 0")], "Python")
 
 
+def project(view):
+    lab = Machine(view.place, "lab")
+    subprocess.run(["git", "init", "-q", lab.home / "p"], check=True)
+    lab.must("project", "create", cwd="p")
+    for path in ("images", "model"):
+        lab.write(f"p/{path}/a", data(path))
+        version = lab.must("push", path, "--tag", "v1", "--json", cwd="p").one()["version"]
+    node = view.place.node("lab/meshnode-data")
+    assert node.start(extra=["--http", "0"])
+    visit(view, node)
+    view.press("Versions")
+    view.page.get_by_label("Path", exact=True).select_option("model")
+    view.shows(version, "1 kept")
+    view.checks.that(view.download(f"Download a of {version}") == data("model"), "the path's file")
+    view.press("Clients")
+    view.page.get_by_label("Path", exact=True).select_option("model")
+    view.shows("s3://p.model/v1/")
+    copies(view, "project", "p.model-v1", {"a": data("model")})
+
+
 def clients_of_a_collection(view):
     node = founder(view, "office", "My Lab")
     put_file(node, "a/b c", data(1), "My Lab")
@@ -319,7 +339,7 @@ def long_names(view):
     view.page.set_viewport_size(WIDE)
 
 
-STEPS = (away_clone, full_peer, older_and_concurrent_files, uploads, pushed_path,
+STEPS = (away_clone, full_peer, older_and_concurrent_files, uploads, pushed_path, project,
          clients_of_a_collection, long_names)
 
 

@@ -90,8 +90,8 @@ static PyObject *workcopy_reports(const meshsync_workcopy_report *one)
     PyObject *all = PyList_New(0);
     for (; all != NULL && one != NULL; one = one->next) {
         PyObject *item = Py_BuildValue(
-            "(yy(yyyy)NNN(KKKKKK)iiNNy)", one->path, one->directory, one->space, one->version,
-            one->pinned, one->latest,
+            "(yy(yyyyy)NNN(KKKKKK)iiNNy)", one->path, one->directory, one->space, one->version,
+            one->pinned, one->latest, one->collection,
             workcopy_tuple(one->versions, one->versions_count, workcopy_version),
             workcopy_tuple(one->files, one->files_count, workcopy_file),
             workcopy_tuple(one->notes, one->notes_count, workcopy_text),
@@ -116,6 +116,9 @@ static meshsync_status workcopy_dispatch(struct workcopy *call, meshsync_workcop
     const meshsync_workcopy_options *options = &call->options;
     if (strcmp(call->command, "push") == 0) {
         return meshsync_workcopy_push(call->path, options, report, error);
+    }
+    if (strcmp(call->command, "project") == 0) {
+        return meshsync_workcopy_project_create(call->path, options, report, error);
     }
     if (strcmp(call->command, "pull") == 0) {
         return meshsync_workcopy_pull(call->path, options, report, error);
@@ -369,6 +372,30 @@ static PyObject *workcopy_close(PyObject *module, PyObject *capsule)
     Py_RETURN_NONE;
 }
 
+/* path_has_version(space, collection, id) */
+static PyObject *workcopy_has_version(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *collection = NULL, *id = NULL;
+    meshsync_workcopy_report *report = NULL;
+    meshsync_error error = {.status = 0};
+    bool has = false;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!ss", core.space, &space, &collection, &id) ||
+        core_check(space->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(space->node);
+    const meshsync_status status =
+        meshsync_workcopy_collection_log(space->handle, collection, &report, &error);
+    core_acquire_gil(space->node, state);
+    for (size_t i = 0; status == MESHSYNC_OK && i < report->versions_count; i++) {
+        has = has || strcmp(report->versions[i]->id, id) == 0;
+    }
+    meshsync_workcopy_report_free(report);
+    return status == MESHSYNC_OK ? PyBool_FromLong(has) : core_raise(status, &error);
+}
+
 /* job_key(space, name, writes, revokes): returns the new key, or "". */
 static PyObject *workcopy_job_key(PyObject *module, PyObject *args)
 {
@@ -395,6 +422,7 @@ int core_add_workcopy(PyObject *module)
 {
     static PyMethodDef functions[] = {
         {"workcopy", workcopy_call, METH_VARARGS, NULL},
+        {"path_has_version", workcopy_has_version, METH_VARARGS, NULL},
         {"workcopy_find", workcopy_find, METH_VARARGS, NULL},
         {"workcopy_list", workcopy_list, METH_VARARGS, NULL},
         {"workcopy_read", workcopy_read, METH_VARARGS, NULL},

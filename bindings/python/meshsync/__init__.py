@@ -93,7 +93,7 @@ from ._undo import Undone
 from ._values import Content, Extension
 from ._wait import CatchUp
 from ._watch import Event, Watch
-from ._workcopy import clone, diff, log, prune, pull, push, status
+from ._workcopy import clone, create_project, diff, log, prune, pull, push, status
 
 _core.setup(_errors.of_status, _values.encode, _values.decode, _cells)
 
@@ -119,6 +119,6 @@ __all__ = [
     "Trial", "Txn", "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState",
     "WrongType", "clean", "discard_keys", "drift", "encrypt", "migrate", "open", "protect",
     "protection", "restore", "rotate_key", "salvage", "shrink", "unprotect",
-    "PathChange", "PathDiff", "PathReport", "PathVersion", "clone", "diff", "log", "prune", "pull",
-    "push", "status",
+    "PathChange", "PathDiff", "PathReport", "PathVersion", "clone", "create_project", "diff", "log",
+    "prune", "pull", "push", "status",
 ]

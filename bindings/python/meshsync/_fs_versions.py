@@ -16,9 +16,9 @@ from ._errors import NotFound, Refused
 from ._escape import escaped
 from ._file_batch import Path, Source
 from ._file_listing import name_of
-from ._node import Node, Snapshot
+from ._node import Node, Snapshot, Space
 from ._path_report import PathReport, error_of
-from ._pushed_files import MAIN
+from ._pushed_files import MAIN, is_project, stored
 
 TABLE = "files"
 _DIRECTORY = 2  # In enum meshsync_content_kind.
@@ -98,6 +98,33 @@ class Version:
 
     def keys(self, folder: Path) -> Iterator[str]:
         return (child.key for child, _ in self.children(folder))
+
+
+def projects(node: Node) -> list[Space]:
+    spaces = (node.space(name, create=False) for name in node.spaces())
+    return [space for space in spaces if is_project(space)]
+
+
+def top_names(node: Node) -> list[str]:
+    """Return the names of the spaces, but for a project those of its paths."""
+    paths = {space.name: [f"{space.name}.{table}" for table in space.tables()
+                          if not table.startswith("meshsync.")] for space in projects(node)}
+    return [one for name in node.spaces() for one in paths.get(name, [name])]
+
+
+class PathSnapshot(NamedTuple):
+    """Shows one path of a project as a space whose only table is "files"."""
+
+    snapshot: Snapshot
+    collection: str
+
+    def table(self, name: str) -> Any:
+        if name != TABLE:
+            raise NotFound(f'the files of a pushed path are below "{TABLE}"')
+        return self.snapshot[self.collection]
+
+    def close(self) -> None:
+        self.snapshot.close()
 
 
 def _text_of(pin: str) -> bytes:
@@ -181,18 +208,26 @@ class Versions:
         assert version is not None
         return version
 
+    def space_of(self, node: Node, name: str, at: str | None, inherited: dict[str, str]) -> str:
+        """Return the name of the space that holds a path, or ""."""
+        try:
+            return self._find(node, name, at, inherited)[0].report.space
+        except NotFound as error:
+            return error.reports[0].space
+
     def snapshot(self, node: Node, name: str, at: str | None,
-                 inherited: dict[str, str]) -> Snapshot:
+                 inherited: dict[str, str]) -> Snapshot | PathSnapshot:
         """Open a version in a node. "main" and other aliases keep following that node."""
         try:
             choice, at = self._find(node, name, at, inherited)
         except NotFound as error:
-            if at is None or not error.reports[0].space:
+            if at is None or not error.reports[0].space or error.reports[0].collection:
                 raise
             return node.space(error.reports[0].space, create=False).at(at)  # A tag of other data.
         report = choice.report
         space, version = node.space(report.space, create=False), report.versions[0].id
         at = at or report.pinned or MAIN
         is_alias = (version == report.latest if at == MAIN
-                    else at != version and _tags.is_alias(space, at))
-        return space.at(at if is_alias else version)
+                    else at != version and _tags.is_alias(space, stored(report.collection, at)))
+        snapshot = space.at(stored(report.collection, at) if is_alias else version)
+        return PathSnapshot(snapshot, report.collection) if report.collection else snapshot

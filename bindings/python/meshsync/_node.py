@@ -54,7 +54,7 @@ from ._node_base import VIEWS, Merge, NodeBase
 from ._policy import PolicyMixin
 from ._profile import ProfileMixin, SnapshotProfileMixin
 from ._progress import Meter, Reporter
-from ._pushed_files import MAIN, PushedFiles, is_pushed, main_of
+from ._pushed_files import PushedFiles, check_own, exact, is_pushed
 from ._rollout import RolloutMixin
 from ._rules import RulesMixin, SnapshotRulesMixin
 from ._space_storage import StorageMixin, encoded_url
@@ -503,10 +503,11 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
     def files(self, name: str) -> Files:
         """Open a table as a tree of files of any size, creating it if necessary.
 
-        The table "files" of a pushed path is read-only, and shows the version "main".
+        The table "files" of a pushed path is read-only, and shows the version "main". In a
+        project, that holds for the table of each path.
         """
         if is_pushed(self, name):
-            return PushedFiles(self)._inheritable()
+            return PushedFiles(self, name)._inheritable()
         is_new = self._collection(name) is None
         self.table(name)
         return Files(self, name, None, is_new)._inheritable()
@@ -542,7 +543,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         Raises:
             Forgotten: This node has compacted that version.
         """
-        wanted = main_of(self) if version == MAIN and is_pushed(self) else version
+        wanted = exact(self, version) if isinstance(version, str) else version
         tag = _tags.resolve(self, wanted) if isinstance(wanted, str) else None
         name = tag.name if tag is not None else version_of(wanted)
         snapshot = Snapshot(self, name)
@@ -762,6 +763,7 @@ class Snapshot(SnapshotRulesMixin, SnapshotProfileMixin):
         """Return the files of a table, for reading."""
         if not isinstance(found := self[name], Table):
             raise WrongType(f"{name!r} cannot hold files: it is {found!r}")
+        check_own(self.space, name, self.tag)
         return Files(self.space, name, self)._inheritable()
 
     def freeze(self, table: str, folder: str | os.PathLike[str] | None = None) -> Frozen:

@@ -78,8 +78,19 @@ class PathReport(NamedTuple):
     """Whether status() has found a pull that did not finish."""
     error: str
 
+    @property
+    def collection(self) -> str:
+        """The table of a project's path, or "" for any other path."""
+        return getattr(self, "_collection", "")
 
-class PathDiff(PathReport):
+
+class _ProjectReport(PathReport):
+    """Holds the collection outside the tuple, which programs may unpack."""
+
+    _collection: str
+
+
+class PathDiff(_ProjectReport):
     """The result of diff(). It unpacks like any other report."""
 
     renames: Mapping[str, str] = MappingProxyType({})
@@ -113,14 +124,21 @@ def report_of(row: tuple[Any, ...]) -> PathReport:
     path, directory, names, versions, files, notes, counts, created, interrupted, error = row[:10]
     changes = (PathChange(os.fsdecode(name), _CHANGES[change - 1], before, after)
                for name, change, before, after in files)
-    return PathReport._make((os.fsdecode(path), os.fsdecode(directory), *map(_text, names),
-                             tuple(map(_version_of, versions)), tuple(changes),
-                             tuple(map(_in_python, notes)), *counts, bool(created),
-                             bool(interrupted), str(error_of(*error)) if error else ""))
+    *names, collection = map(_text, names)
+    fields = (os.fsdecode(path), os.fsdecode(directory), *names, tuple(map(_version_of, versions)),
+              tuple(changes), tuple(map(_in_python, notes)), *counts, bool(created),
+              bool(interrupted), str(error_of(*error)) if error else "")
+    if not collection:
+        return PathReport._make(fields)
+    report = _ProjectReport._make(fields)
+    report._collection = collection
+    return report
 
 
 def diff_of(row: tuple[Any, ...]) -> PathDiff:
-    report = PathDiff._make(report_of(row))
+    plain = report_of(row)
+    report = PathDiff._make(plain)
+    report._collection = plain.collection
     others, patch = row[10:]
     report.renames = {file.path: os.fsdecode(other)
                       for file, other in zip(report.files, others, strict=False)

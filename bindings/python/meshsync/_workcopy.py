@@ -128,11 +128,28 @@ def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None,
           **options: Any) -> list[PathReport]:
     reports = _invoke(command, path, node, **options)[1]
     for report in reports:
-        is_first = any(not version.parents for version in report.versions) and report.created
-        is_urgent = report.heads > 1 or (command == "push" and (is_first or not report.copies))
+        is_first = (report.created and not report.collection
+                    and any(not version.parents for version in report.versions))
+        is_urgent = (report.heads > 1 or command == "project"
+                     or (command == "push" and (is_first or not report.copies)))
         for note in report.notes:
             _log.logger.log(logging.WARNING if is_urgent else logging.INFO, "%s", escaped(note))
     return reports
+
+
+def create_project(directory: LocalPath | None = None, *, to: LocalPath | None = None,
+                   node: Node | LocalPath | None = None,
+                   timeout: float | None = None) -> PathReport:
+    """Give all paths of a Git work tree one team, one ticket and one key, and write .meshproject.
+
+    Commit that file. The first push of a path in the work tree then adds it to the project, unless
+    it has its own `to`. A warning names the file with the recovery key.
+
+    Args:
+        directory: Any directory of the work tree. The default is the working directory.
+        to: "s3://BUCKET/PREFIX" or a directory, which from now on holds the versions.
+    """
+    return _call("project", directory, node, to=to, timeout=timeout)[0]
 
 
 @overload
@@ -243,7 +260,10 @@ def clone(ticket: str, path: LocalPath | None = None, *, at: str | None = None,
           node: Node | LocalPath | None = None, peers: str | Sequence[str] = (),
           timeout: float | None = None, storage: LocalPath | None = None,
           no_files: bool = False, progress: Reporter = False) -> PathReport:
-    """Join a pushed path, and pull "main" or `at`. By default, the path keeps its name."""
+    """Join a pushed path, and pull "main" or `at`. By default, the path keeps its name.
+
+    With a project's ticket and no path, all its pins are pulled, and the first report is returned.
+    """
     return _call("clone", path, node, first=_text("ticket", ticket), at=at, only=only,
                  allow_erased=allow_erased, peers=peers, timeout=timeout, storage=storage,
                  no_files=no_files, progress=progress)[0]

@@ -30,11 +30,11 @@ from ._file_parts import PARTS_PREFIX
 from ._fs_ahead import PlansReads
 from ._fs_joining import JoinsTransactions, note_change
 from ._fs_reader import _Reader
-from ._fs_versions import TABLE, Version, Versions
+from ._fs_versions import TABLE, PathSnapshot, Version, Versions, projects, top_names
 from ._fs_writer import _Writer
 from ._local_files import open_local
 from ._node import Node, Snapshot, Space, Table
-from ._pushed_files import READ_ONLY, is_pushed
+from ._pushed_files import READ_ONLY, is_project, is_pushed
 from ._user_paths import expanded
 
 _NAME_BYTES_MAX = 64
@@ -265,10 +265,12 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
         spaces = ([name.partition("@")[0]] if self._given is None
                   else self._opened().spaces() if "@" in name and self._has_node() else [])
         space = max((one for one in spaces if f"{name}@".startswith(f"{one}@")), key=len,
-                    default=name)
+                    default=None)
+        if space is None:
+            space = name.partition("@")[0] if spaces and projects(self._opened()) else name
         return space, None if space == name else name[len(space) + 1:]
 
-    def _snapshot(self, name: str) -> Snapshot | Version:
+    def _snapshot(self, name: str) -> Snapshot | PathSnapshot | Version:
         own, tag = self._split(name)
         if self._given is None:
             return self._versions.open(own, tag, self._inherited)
@@ -285,11 +287,18 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
             raise _missing(Path(name, "", ""), "no such space, because there is no node in "
                            f"{self._folder}: correct the node option, or create both with mkdir()")
         node = self._opened()
-        try:
-            return node.space(self._split(name)[0], create=False)
-        except (NotFound, Invalid):
-            raise _missing(Path(name, "", ""), "no such space: create it with mkdir() or join it "
-                           "with node.join()") from None
+        own, tag = self._split(name)
+        with contextlib.suppress(NotFound, Invalid):
+            return node.space(own, create=False)
+        if project := projects(node) and self._versions.space_of(node, own, tag, self._inherited):
+            return node.space(project, create=False)
+        raise _missing(Path(name, "", ""), "no such space: create it with mkdir() or join it with "
+                       "node.join()")
+
+    def _is_in_project(self, name: str) -> bool:
+        with contextlib.suppress(FileNotFoundError):
+            return is_project(self._space(name))
+        return False
 
     def _path(self, path: str) -> Path:
         space, _, rest = self._strip_protocol(path).partition("/")
@@ -297,7 +306,7 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
         return Path(space, table, key)
 
     @contextlib.contextmanager
-    def _consistently(self) -> Iterator[dict[str, tuple[float, Snapshot | Version]]]:
+    def _consistently(self) -> Iterator[dict[str, tuple[float, Snapshot | PathSnapshot | Version]]]:
         """Make the reads of this thread share a snapshot, so that they see whole transactions."""
         snapshots = getattr(self._thread, "snapshots", None)
         if snapshots is not None:
@@ -326,7 +335,8 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
                 yield snapshot
                 return
             try:
-                table = snapshot[path.table]
+                table = (snapshot.table(path.table) if isinstance(snapshot, PathSnapshot)
+                         else snapshot[path.table])
             except (NotFound, Invalid):
                 if pending is None or path._replace(key="") not in pending.tables:
                     raise _missing(path) from None
@@ -410,9 +420,9 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
         at = self._path(path)
         found: list[Any]
         if not at.space:
-            spaces = self._opened().spaces() if self._has_node() else []
+            spaces = top_names(self._opened()) if self._has_node() else []
             found = [_folder(Path(name, "", "")) for name in spaces]
-        elif not at.table and self._given is None:
+        elif not at.table and (self._given is None or self._is_in_project(at.space)):
             found = [self.info(name_of(at._replace(table=TABLE)))]
         elif not at.table:
             self.info(path)
@@ -647,6 +657,10 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
         _check_table_name(at.table)
         if self._split(at.space)[1] is not None:
             self._check_writable(at)
+        if self._is_in_project(at.space):
+            if self.isdir(path):
+                return
+            raise ReadOnly(f"{at}: {READ_ONLY}")
         space = (self._opened().space(at.space) if parents or not at.table
                  else self._space(at.space))
         if at.table and pending is not None:
@@ -759,14 +773,15 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
             raise _missing(at)
         with self._reading(at) as folder:  # A pin may have led to another space of the node.
             space = self._space(at.space if folder.table is None else folder.table.space.name)
-        table = space.table(at.table)
+            name = at.table if folder.table is None else folder.table.name
+        table = space.table(name)
         parts = _file_parts.ever(table, _tagged(table), at.stored_key)
         if parts is None:
             raise _missing(at)
         # The manifests go last, because repeating an interrupted call needs them.
-        values = space.erase(at.table, *parts, why=why, if_present=True,
+        values = space.erase(name, *parts, why=why, if_present=True,
                              allow_pending=True).values if parts else 0
-        erased = space.erase(at.table, at.stored_key, why=why, allow_pending=allow_pending)
+        erased = space.erase(name, at.stored_key, why=why, allow_pending=allow_pending)
         total = erased._replace(values=erased.values + values)
         total.copies = erased.copies
         return total

@@ -9,6 +9,7 @@ import inspect
 import math
 import os
 import re
+import subprocess
 import warnings
 from collections.abc import Generator, MappingView
 from datetime import UTC, datetime, timedelta
@@ -192,6 +193,11 @@ class World:
         ms.push(self.folder / "pushed", node=self.Node)
         return dict(path=self.folder / "pushed", node=self.Node)
 
+    @cached_property
+    def work_tree(self):
+        subprocess.run(["git", "init", "-q", self.folder / "work"], check=True)
+        return self.folder / "work"
+
     def state(self):
         """Return all state that a refused call could have changed."""
         files = {os.path.join(folder, name) for folder, folders, names in os.walk(self.folder)
@@ -224,6 +230,7 @@ CALLS = {
     "clone": lambda w: dict(w.pushed | WAIT, ticket=w.Node.space("pushed").invite(), at="main",
                             path=w.folder / "clone", node=w.folder / "second", only=None,
                             allow_erased=False, no_files=False, peers=[], storage=None),
+    "create_project": lambda w: dict(directory=w.work_tree, to=None, node=w.Node, timeout=30),
     "status": lambda w: dict(w.pushed, progress=False),
     "log": lambda w: dict(w.pushed | REMOTE, key=None),
     "diff": lambda w: dict(w.pushed | REMOTE, before="main", after="main", only=None, key=None,

@@ -146,6 +146,8 @@ pub struct Report {
     pub directory: PathBuf,
     /// The space that holds the versions.
     pub space: String,
+    /// The collection of a project's path, or "" for any other path.
+    pub collection: String,
     /// The version on which the path is now based.
     pub version: String,
     /// The version in the pin.
@@ -264,6 +266,7 @@ unsafe fn copy_report(raw: &sys::meshsync_workcopy_report) -> Report {
             path: path_at(raw.path),
             directory: path_at(raw.directory),
             space: text_at(raw.space),
+            collection: text_at(raw.collection),
             version: text_at(raw.version),
             pinned: text_at(raw.pinned),
             latest: text_at(raw.latest),
@@ -401,6 +404,17 @@ macro_rules! run {
         // SAFETY: the arguments and the options outlive the call.
         $options.run(|raw, report| unsafe { call!($function($($argument,)* raw, report)) })
     };
+}
+
+/// Gives all paths of the Git work tree around a directory one team, one ticket and one key, and
+/// writes `.meshproject`. [`Options::to`] gives the project a storage. The last note of the report
+/// names the file with the recovery key.
+pub fn create_project(
+    directory: impl AsRef<Path>,
+    options: Options<'_>,
+) -> Result<Report, Failure> {
+    let directory = c_path(directory.as_ref())?;
+    Ok(run!(options, meshsync_workcopy_project_create(directory.as_ptr()))?.remove(0))
 }
 
 /// Records exactly what is in a directory or file, and writes its pin `PATH.mesh`. It fails with

@@ -11,9 +11,11 @@
 #include "fs/tree.h"
 #include "node/git_ignore.h"
 #include "workcopy/all_pins.h"
+#include "workcopy/git_name.h"
 #include "workcopy/pin.h"
 #include "workcopy/project.h"
 #include "workcopy/project_file.h"
+#include "workcopy/remote.h"
 
 struct lookup_copy {
     struct msy_wc_place place;
@@ -98,6 +100,65 @@ meshsync_status msy_wc_lookup(const char *path, const char *given, struct msy_wc
     msy_wc_place_close(&copy->place);
     msy_free(&alloc, copy, sizeof *copy);
     return status;
+}
+
+bool msy_wc_lookup_outsider(const uint8_t *project, char shown[MSY_WC_SHOWN_BYTES])
+{
+    struct msy_alloc alloc;
+    struct msy_buf pins;
+    bool has = false;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&pins, &alloc, MSY_WC_PINS_BYTES_MAX);
+    struct msy_wc_lookup *found = msy_new(&alloc, sizeof *found);
+    if (found != NULL && msy_wc_lookup(MSY_WC_PROJECT_NAME, NULL, found, NULL) == MESHSYNC_OK &&
+        memcmp(found->space, project, sizeof found->space) == 0) {
+        (void)msy_wc_find_pins(false, &pins, NULL); /* The answer is only a hint. */
+    }
+    for (size_t at = 0; !has && found != NULL && at < pins.len;
+         at += strlen((char *)pins.data + at) + 1) {
+        has = msy_wc_lookup((char *)pins.data + at, NULL, found, NULL) == MESHSYNC_OK &&
+              memcmp(found->space, project, sizeof found->space) != 0;
+        (void)msy_wc_show((char *)pins.data + at, shown);
+    }
+    msy_free(&alloc, found, sizeof *found);
+    msy_buf_fini(&pins);
+    return has;
+}
+
+struct lookup_revision {
+    const char *path, *name;
+    char *version;
+};
+
+static meshsync_status lookup_translate(struct msy_wc_call *call, const void *arguments)
+{
+    const struct lookup_revision *wanted = arguments;
+    const bool syncs = !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE);
+    const char *name = wanted->name;
+    meshsync_status status = msy_wc_open_path(call, wanted->path, false);
+    if (status != MESHSYNC_OK || !msy_wc_name_is_git(call, name)) {
+        return MESHSYNC_OK;
+    }
+    status = msy_wc_open_space(call, syncs ? MSY_WC_WRITES | MSY_WC_OR_READS : MSY_WC_READS);
+    if (status == MESHSYNC_OK && syncs) {
+        (void)msy_wc_sync(call); /* The command itself says if it cannot reach the others. */
+    }
+    status = status == MESHSYNC_OK ? msy_wc_name_translate(call, &name) : status;
+    if (status == MESHSYNC_OK && name != wanted->name) {
+        (void)snprintf(wanted->version, MSY_WC_NAME_BYTES, "%s", name);
+    }
+    return status;
+}
+
+meshsync_status msy_wc_lookup_revision(const char *path, const char *name,
+                                       const meshsync_workcopy_options *options,
+                                       char version[MSY_WC_NAME_BYTES], meshsync_error *error)
+{
+    static const struct msy_wc_command command = {"locate", MESHSYNC_WORKCOPY_OFFLINE,
+                                                  lookup_translate};
+    const struct lookup_revision wanted = {path, name, version};
+    version[0] = '\0';
+    return msy_wc_run(&command, &wanted, options, NULL, error);
 }
 
 static void lookup_add(void *user, const char *pin)

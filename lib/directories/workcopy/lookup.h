@@ -4,10 +4,10 @@
 #define MSY_WORKCOPY_LOOKUP_H
 
 #include <limits.h>
-#include <meshsync/options.h>
-#include <stdbool.h>
+#include <meshsync/workcopy.h>
 
 #include "workcopy/collection.h"
+#include "workcopy/place.h"
 
 struct msy_wc_lookup {
     char node[PATH_MAX];
@@ -22,6 +22,14 @@ struct msy_wc_lookup {
  * "DIRECTORY/.meshproject" stands for the project of the work tree around that directory. */
 meshsync_status msy_wc_lookup(const char *path, const char *given, struct msy_wc_lookup *found,
                               meshsync_error *error);
+/* True if this is the project of the current directory, and its work tree has a pin of another
+ * space. */
+bool msy_wc_lookup_outsider(const uint8_t *project, char shown[MSY_WC_SHOWN_BYTES]);
+/* If a name is a Git revision, gets the version that it pins, or else "". It opens the node only
+ * then. Returns E_INVALID for a name that means two different versions. */
+meshsync_status msy_wc_lookup_revision(const char *path, const char *name,
+                                       const meshsync_workcopy_options *options,
+                                       char version[MSY_WC_NAME_BYTES], meshsync_error *error);
 /* Sets found->node to the node of the working copies in the current directory, or else
  * optionally in its Git work tree. Returns E_NOT_FOUND if there are none, and E_INVALID if they
  * use several nodes. */

@@ -8,13 +8,15 @@
 #include "fs/fs.h"
 #include "secure/ticket_format.h"
 #include "workcopy/all_pins.h"
+#include "workcopy/data_set.h"
 #include "workcopy/reader.h"
 #include "workcopy/report.h"
 
 struct locate_search {
     const char *name;
-    bool has_space; /* A read key or the node has a space of that name. */
+    bool has_space; /* A read key or the node has a space or a path of that name. */
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
+    char collection[MSY_WC_COLLECTION_BYTES];
     struct msy_ticket key;
     struct msy_wc_place place;
     struct msy_wc_pin pin, best_pin;
@@ -51,6 +53,20 @@ static bool locate_is_called(const char *own, const char *name)
     return strcmp(own, name) == 0 || strcmp(stem, name) == 0;
 }
 
+/* Accepts the name of a key's space, or that name with a dot and the collection of a path. */
+static bool locate_is_in_key(struct locate_search *search)
+{
+    const size_t len = strlen(search->key.name);
+    if (locate_is_called(search->name, search->key.name)) {
+        return true;
+    }
+    const bool is_path = strncmp(search->name, search->key.name, len) == 0 &&
+                         search->name[len] == '.' && msy_wc_is_collection(search->name + len + 1);
+    (void)snprintf(search->collection, sizeof search->collection, "%s",
+                   is_path ? search->name + len + 1 : "");
+    return is_path;
+}
+
 static meshsync_status locate_key(struct msy_wc_call *call, struct locate_search *search)
 {
     const char *keys = call->options.node == NULL || call->options.key != NULL
@@ -64,7 +80,7 @@ static meshsync_status locate_key(struct msy_wc_call *call, struct locate_search
         status = msy_read_key_decode(at, strcspn(at, MSY_KEY_SEPARATORS), &search->key, &cause);
         if (status != MESHSYNC_OK) {
             (void)msy_fail(call->error, status, "a read key is invalid: %s", cause.message);
-        } else if (locate_is_called(search->name, search->key.name)) {
+        } else if (locate_is_in_key(search)) {
             memcpy(search->space, search->key.space, sizeof search->space);
             search->has_space = true;
         }
@@ -76,14 +92,15 @@ static meshsync_status locate_key(struct msy_wc_call *call, struct locate_search
 /* A pin may select another node, so a failure matters only if there is no pin. */
 static meshsync_status locate_space(struct msy_wc_call *call, struct locate_search *search)
 {
-    meshsync_space *space = NULL;
+    struct msy_data_set set;
     meshsync_status status = msy_wc_open_node(call, MSY_WC_READS);
     if (status == MESHSYNC_OK) {
-        status = meshsync_space_find(call->node, search->name, &space, call->error);
+        status = msy_data_set_find(call->node, search->name, NULL, &set, call->error);
     }
-    const uint8_t *id = status == MESHSYNC_OK ? meshsync_space_id(space) : NULL;
+    const uint8_t *id = status == MESHSYNC_OK ? meshsync_space_id(set.space) : NULL;
     if (id != NULL) {
         memcpy(search->space, id, sizeof search->space);
+        memcpy(search->collection, set.collection, sizeof search->collection);
         search->has_space = true;
     }
     msy_wc_release_node(call);
@@ -98,16 +115,15 @@ static void locate_rank(struct msy_wc_call *call, struct locate_search *search, 
     if (!locate_read_pin(call, path, &search->place, &search->pin)) {
         return;
     }
-    const uint32_t rank =
-        2U * locate_is_called(search->place.name, search->name) +
-        (search->has_space && memcmp(pin->space, search->space, sizeof pin->space) == 0);
+    const uint32_t rank = 2U * locate_is_called(search->place.name, search->name) +
+                          (search->has_space && MSY_WC_SAME_DATA(pin, search));
     if (rank > search->best_rank) {
         search->best_rank = rank;
         search->best = path;
         search->best_pin = *pin;
         search->rival = NULL;
     } else if (rank > 0 && rank == search->best_rank &&
-               (memcmp(pin->space, best->space, sizeof pin->space) != 0 ||
+               (!MSY_WC_SAME_DATA(pin, best) ||
                 (call->options.at == NULL && strcmp(pin->version.name, best->version.name) != 0))) {
         search->rival = path;
     }
@@ -138,7 +154,8 @@ static meshsync_status locate_search(meshsync_workcopy_reader *reader, struct lo
     }
     call->shown = msy_wc_show(search->name, call->place.shown);
     if (search->has_space) {
-        memcpy(call->pin.space, search->space, sizeof search->space);
+        MSY_WC_COPY_DATA(&call->pin, search);
+        memcpy(call->collection, search->collection, sizeof call->collection);
         call->pin_error.status = MESHSYNC_OK;
         call->report->path = msy_wc_report_text(call, search->name);
         return MESHSYNC_OK;

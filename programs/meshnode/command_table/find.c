@@ -10,6 +10,7 @@
 #include "ml/rollout.h"
 #include "ml/rules.h"
 #include "ml/text.h"
+#include "versions/versions.h"
 
 const struct cli_command *cli_command_at(size_t index)
 {
@@ -88,7 +89,7 @@ const struct cli_command *cli_find_to_run(int argc, char **argv, int *used)
         (command->handler == cmd_access_grant || command->handler == cmd_access_revoke ||
          command->handler == cmd_access_replace || command->handler == cmd_access_recover ||
          command->handler == cmd_access_log || command->handler == cmd_access_name);
-    if (decides && !table_has_arguments(argc - *used, argv + *used)) {
+    if (decides && !table_has_arguments(argc - *used, argv + *used) && !versions_have_project()) {
         return cli_find(1, argv, used);
     }
     return command;

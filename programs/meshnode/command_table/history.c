@@ -56,7 +56,7 @@ static const struct cli_command history_rows[] = {
      CLI_PRINTS, 2, 2, cmd_lineage},
     {"tag", "SPACE [NAME]", "Tag the current version for all nodes, or list the tags", tag_details,
      CLI_OPTIONS(CLI_OPT_ALIAS_OF, CLI_OPT_NOTE, CLI_OPT_AT, CLI_OPT_DELETE, CLI_OPT_CHECK,
-                 CLI_OPT_TAG_ANYWAY),
+                 CLI_OPT_TAG_ANYWAY, CLI_OPT_COLLECTION),
      CLI_WRITES, 1, 2, cmd_tag},
     {"branch", "SPACE [[COLLECTION] NAME]",
      "Copy a collection for a later merge, or list the branches", branch_details,

@@ -4,6 +4,7 @@
 #include "lookup.h"
 #include "print.h"
 #include "values/values.h"
+#include "versions/project_route.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,8 +24,13 @@ int reading_open(struct reading *reading, struct cli_context *ctx, const char *s
 meshsync_status reading_snapshot(struct reading *reading)
 {
     const char *at = cli_text(&reading->ctx->args, CLI_OPT_AT);
-    meshsync_status status =
-        at == NULL
+    struct msy_revision revision;
+    meshsync_status status = at != NULL ? project_route_version(reading->ctx, reading->space, &at,
+                                                                &revision, &reading->error)
+                                        : MESHSYNC_OK;
+    status =
+        status != MESHSYNC_OK ? status
+        : at == NULL
             ? meshsync_snapshot_open(reading->space, &reading->snapshot, &reading->error)
             : meshsync_snapshot_open_at(reading->space, at, &reading->snapshot, &reading->error);
     reading->tables.space = reading->space;

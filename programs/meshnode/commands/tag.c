@@ -9,6 +9,7 @@
 #include "print.h"
 #include "values/values.h"
 #include "versions/versions.h"
+#include "workcopy/revision.h"
 
 static bool tag_set_text(json_t *line, const char *name, const char *text)
 {
@@ -58,12 +59,12 @@ static void tag_print(struct cli_context *ctx, const meshsync_tag *tag)
                                       : "\n");
 }
 
-static int tag_list(struct cli_context *ctx, meshsync_space *space)
+static int tag_list(struct cli_context *ctx, const struct msy_data_set *set)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_tag tag = {.size = sizeof tag, .name = ""};
     while (io_alive(&ctx->io)) {
-        meshsync_status status = meshsync_tag_next(space, tag.name, &tag, &error);
+        meshsync_status status = msy_revision_next(set, &tag, &error);
         if (status == MESHSYNC_E_END) {
             break;
         }
@@ -79,11 +80,12 @@ static int tag_list(struct cli_context *ctx, meshsync_space *space)
     return CLI_EXIT_DONE;
 }
 
-static int tag_check(struct cli_context *ctx, meshsync_space *space, const char *name)
+static int tag_check(struct cli_context *ctx, const struct msy_data_set *set, const char *name,
+                     const char *stored)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_tag_report report = {.size = sizeof report};
-    meshsync_status status = meshsync_tag_check(space, name, &report, &error);
+    meshsync_status status = msy_revision_check(set, stored, &report, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
@@ -106,10 +108,12 @@ static int tag_check(struct cli_context *ctx, meshsync_space *space, const char 
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-static int tag_write(struct cli_context *ctx, meshsync_space *space, const char *name)
+/* `source` is the argument of --as or --at, or NULL. */
+static int tag_write(struct cli_context *ctx, meshsync_space *space, const char *name,
+                     const char *source)
 {
-    const char *of = cli_text(&ctx->args, CLI_OPT_ALIAS_OF);
-    const char *at = cli_text(&ctx->args, CLI_OPT_AT);
+    const char *of = cli_given(&ctx->args, CLI_OPT_ALIAS_OF) ? source : NULL;
+    const char *at = cli_given(&ctx->args, CLI_OPT_AT) ? source : NULL;
     const char *note = cli_text(&ctx->args, CLI_OPT_NOTE);
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_tag_result result = {.size = sizeof result};
@@ -152,6 +156,65 @@ static int tag_write(struct cli_context *ctx, meshsync_space *space, const char 
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
+static int tag_lacks_version(struct cli_context *ctx, const struct msy_data_set *set,
+                             const char *name)
+{
+    return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                    "%s has no version '%.64s'; 'meshnode log' lists the versions", set->collection,
+                    name);
+}
+
+/* Writes or checks a tag of a project's path, under the names that the space has for it. */
+static int tag_in_path(struct cli_context *ctx, const struct msy_data_set *set, const char *name,
+                       const char *source)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    struct msy_revision revision;
+    char stored[MSY_WC_NAME_BYTES], target[MSY_WC_NAME_BYTES];
+    if (name[0] == '\0' || !msy_wc_qualify(set->collection, name, stored)) {
+        return cli_usage(ctx, "a tag of this path must have 1 to %zu bytes",
+                         MESHSYNC_NAME_BYTES_MAX - 1 - strlen(set->collection));
+    }
+    /* An id is stored as it is, so it may be that of another path. */
+    if (strcmp(stored, name) == 0 &&
+        msy_revision_find_tag(set, name, &revision, &error) == MESHSYNC_E_NOT_FOUND) {
+        return tag_lacks_version(ctx, set, name);
+    }
+    if (cli_given(&ctx->args, CLI_OPT_CHECK)) {
+        return tag_check(ctx, set, name, stored);
+    }
+    if (source == NULL) {
+        return tag_write(ctx, set->space, stored, NULL);
+    }
+    /* An alias of an alias keeps following it. */
+    const bool follows = cli_given(&ctx->args, CLI_OPT_ALIAS_OF) &&
+                         msy_revision_find_tag(set, source, &revision, &error) == MESHSYNC_OK &&
+                         msy_wc_qualify(set->collection, source, target);
+    const meshsync_status status =
+        follows ? MESHSYNC_OK : msy_revision_find(set, source, &revision, &error);
+    return status == MESHSYNC_OK
+               ? tag_write(ctx, set->space, stored, follows ? target : revision.stored)
+           : status == MESHSYNC_E_NOT_FOUND ? tag_lacks_version(ctx, set, source)
+                                            : cli_error(ctx, status, &error);
+}
+
+static int tag_open(struct cli_context *ctx, const char *name, struct msy_data_set *set)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const char *collection = cli_text(&ctx->args, CLI_OPT_COLLECTION);
+    *set = (struct msy_data_set){.space = NULL};
+    const int code = find_space(ctx, name, &set->space);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_status status =
+        versions_are_in(set->space) ? msy_data_set_open(set->space, set, &error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && collection != NULL) {
+        status = msy_data_set_select(set, collection, &error);
+    }
+    return status == MESHSYNC_OK ? code : cli_error(ctx, status, &error);
+}
+
 bool cmd_tag_reads(const struct cli_args *args)
 {
     return args->argc < 2 || cli_given(args, CLI_OPT_CHECK);
@@ -165,7 +228,9 @@ int cmd_tag(struct cli_context *ctx, int argc, char **argv)
     const int kinds = (made ? 1 : 0) + (cli_given(args, CLI_OPT_ALIAS_OF) ? 1 : 0) +
                       (cli_given(args, CLI_OPT_DELETE) ? 1 : 0) +
                       (cli_given(args, CLI_OPT_CHECK) ? 1 : 0);
-    meshsync_space *space = NULL;
+    const char *source =
+        cli_text(args, cli_given(args, CLI_OPT_AT) ? CLI_OPT_AT : CLI_OPT_ALIAS_OF);
+    struct msy_data_set set;
     if (kinds > 1) {
         return cli_usage(ctx, "conflicting options: give only one of --as, --delete and --check, "
                               "or --at, --note and --anyway for a new tag");
@@ -173,18 +238,25 @@ int cmd_tag(struct cli_context *ctx, int argc, char **argv)
     if (kinds > 0 && argc < 2) {
         return cli_usage(ctx, "the tag NAME is missing");
     }
-    int code = find_space(ctx, argv[0], &space);
+    const int code = tag_open(ctx, argv[0], &set);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     if (argc < 2) {
-        return tag_list(ctx, space);
+        return tag_list(ctx, &set);
     }
     /* The current state of such a space is no version that anybody could pull. */
-    if ((made || kinds == 0) && !cli_given(args, CLI_OPT_AT) && versions_are_in(space)) {
+    if ((made || kinds == 0) && !cli_given(args, CLI_OPT_AT) && versions_are_in(set.space)) {
         return cli_usage(ctx, "a pushed path needs the version to tag: add --at main, or --at with "
                               "a version from 'meshnode log'");
     }
-    return cli_given(args, CLI_OPT_CHECK) ? tag_check(ctx, space, argv[1])
-                                          : tag_write(ctx, space, argv[1]);
+    if (set.collection[0] != '\0') {
+        return tag_in_path(ctx, &set, argv[1], source);
+    }
+    if (set.is_project && source != NULL) {
+        return cli_usage(ctx, "each path of a project has its own tags: name the path instead of "
+                              "the project, or add --collection");
+    }
+    return cli_given(args, CLI_OPT_CHECK) ? tag_check(ctx, &set, argv[1], argv[1])
+                                          : tag_write(ctx, set.space, argv[1], source);
 }

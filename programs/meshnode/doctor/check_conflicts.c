@@ -12,6 +12,7 @@
 #include "ml/text.h"
 #include "reader/type_name.h"
 #include "tables/tables.h"
+#include "workcopy/data_set.h"
 
 enum {
     CONFLICTS_SCAN_MS_MAX = 2000,         /* Enough for several million keys. */
@@ -85,6 +86,14 @@ static bool conflicts_are_handled(struct probe *probe, meshsync_snapshot *snapsh
 {
     meshsync_collection_info info = {.size = sizeof info};
     meshsync_folder_info folder = {.size = sizeof folder};
+    struct msy_data_set set;
+    meshsync_error ignored;
+    /* Simultaneous pushes leave siblings, but nobody reads the current state of a pushed path. */
+    if (msy_data_set_open(probe->space, &set, &ignored) == MESHSYNC_OK && set.is_pushed &&
+        (strcmp(name, MSY_WC_FILES) == 0 ||
+         msy_data_set_select(&set, name, &ignored) == MESHSYNC_OK)) {
+        return true;
+    }
     return (probe_ok(probe, meshsync_snapshot_collection(snapshot, name, &info, &probe->error)) &&
             info.view == MESHSYNC_VIEW_CUSTOM) ||
            meshsync_folder_get_info(probe->space, name, &folder, NULL) == MESHSYNC_OK;

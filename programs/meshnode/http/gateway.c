@@ -141,30 +141,29 @@ struct tm gateway_calendar(uint64_t hlc)
 
 /* ---- Spaces, versions and files ---- */
 
-static meshsync_status gateway_find_space(meshsync_node *node, const char *name,
-                                          meshsync_space **space)
+const char *gateway_only_space(const struct request *request)
 {
-    char hex[2 * MESHSYNC_SPACE_ID_BYTES + 1];
-    meshsync_status status = meshsync_space_find(node, name, space, NULL);
-    if (status != MESHSYNC_E_NOT_FOUND && status != MESHSYNC_E_INVALID) {
-        return status;
-    }
-    for (uint32_t i = 0; (status = meshsync_space_at(node, i, space)) == MESHSYNC_OK; i++) {
-        const uint8_t *id = meshsync_space_id(*space);
-        if (id != NULL &&
-            strcmp(sodium_bin2hex(hex, sizeof hex, id, MESHSYNC_SPACE_ID_BYTES), name) == 0) {
-            break;
-        }
-    }
-    return status;
+    return request->token.space[0] != '\0' ? request->token.space : NULL;
 }
 
-bool gateway_open_space(struct request *request, const char *name)
+static meshsync_status gateway_find_set(struct request *request, const char *name, const char *next)
+{
+    struct msy_data_set *set = &request->gateway->set;
+    meshsync_error *error = &request->gateway->reading.error;
+    meshsync_space *space = NULL;
+    if (next != NULL && msy_data_set_find_space(request->ctx.node, name, &space) == MESHSYNC_OK &&
+        msy_data_set_open(space, set, error) == MESHSYNC_OK &&
+        (!set->is_project || msy_data_set_select(set, next, error) == MESHSYNC_OK)) {
+        return MESHSYNC_OK;
+    }
+    return msy_data_set_find(request->ctx.node, name, gateway_only_space(request), set, error);
+}
+
+static bool gateway_admit_set(struct request *request, const char *name)
 {
     struct gateway *gateway = request->gateway;
-    struct reading *reading = &gateway->reading;
-    const meshsync_status status = gateway_find_space(request->ctx.node, name, &reading->space);
-    const char *found = status == MESHSYNC_OK ? meshsync_space_name(reading->space) : NULL;
+    meshsync_space *space = gateway->reading.space = gateway->set.space;
+    const char *found = space != NULL ? meshsync_space_name(space) : NULL;
     (void)snprintf(gateway->space_name, sizeof gateway->space_name, "%s",
                    found != NULL ? found : name);
     gateway->space = gateway->space_name;
@@ -172,15 +171,41 @@ bool gateway_open_space(struct request *request, const char *name)
         return request_refuse(request, 403, "this token is limited to the space '%s'",
                               request->token.space);
     }
-    if (status == MESHSYNC_E_END) {
+    request->ctx.space = space;
+    return true;
+}
+
+bool gateway_open_space(struct request *request, const char *name, const char *next)
+{
+    struct gateway *gateway = request->gateway;
+    const struct msy_data_set *set = &gateway->set;
+    meshsync_status status = gateway_find_set(request, name, next);
+    if (status == MESHSYNC_E_CONFLICT) { /* Only the token's spaces were searched. */
+        return gateway_check(request, status);
+    }
+    if (!gateway_admit_set(request, name)) {
+        return false;
+    }
+    if (status == MESHSYNC_E_NOT_FOUND && set->space != NULL) { /* The path may be new. */
+        if (!gateway_is_current(request)) {
+            return false;
+        }
+        gateway_refresh(request);
+        status = gateway_find_set(request, name, next);
+        if (!gateway_admit_set(request, name)) {
+            return false;
+        }
+    }
+    if (status == MESHSYNC_E_NOT_FOUND) {
         return request_refuse(
             gateway_code(request, gateway->protocol->no_space), 404,
-            "there is no space '%.64s' on this node; 'meshnode space list' shows the spaces", name);
+            set->space != NULL
+                ? "'%.64s' names a project, but none of its paths; use the name of a path"
+                : "there is no space '%.64s' on this node; 'meshnode space list' shows the spaces",
+            name);
     }
-    request->ctx.space = reading->space;
-    return gateway_check(request, status) &&
-           gateway_check(request,
-                         msy_revision_pushed(reading->space, &gateway->pushed, &reading->error));
+    gateway->pushed = set->is_pushed ? msy_wc_files_of(set->collection) : NULL;
+    return gateway_check(request, status);
 }
 
 bool gateway_is_current(struct request *request)
@@ -268,14 +293,13 @@ static meshsync_status gateway_find_commit(struct gateway *gateway, const char *
     (void)pthread_mutex_unlock(&gateway_hints.lock);
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK) {
-        status = msy_revision_find(reading->space, name, false, revision, &reading->error);
+        status = msy_revision_find_tag(&gateway->set, name, revision, &reading->error);
         if (status == MESHSYNC_OK ? memcmp(revision->digest, digest, sizeof digest) == 0
                                   : status != MESHSYNC_E_NOT_FOUND && tag.name[0] != '\0') {
             break;
         }
-        memcpy(name, tag.name, sizeof name);
         do {
-            status = meshsync_tag_next(reading->space, name, &tag, &reading->error);
+            status = msy_revision_next(&gateway->set, &tag, &reading->error);
             memcpy(name, tag.name, sizeof name);
         } while (status == MESHSYNC_OK &&
                  (tag.clash != 0 || memcmp(tag.digest, digest, sizeof digest) != 0));
@@ -287,11 +311,15 @@ static meshsync_status gateway_find_version(struct gateway *gateway, const char 
 {
     /* A tag may be named after a commit of Git. */
     const bool is_commit = gateway_is_commit(name);
-    const meshsync_status status =
-        msy_revision_find(gateway->reading.space, name, gateway->pushed != NULL && !is_commit,
-                          &gateway->revision, &gateway->reading.error);
+    const meshsync_status status = (is_commit ? msy_revision_find_tag : msy_revision_find)(
+        &gateway->set, name, &gateway->revision, &gateway->reading.error);
     return status == MESHSYNC_E_NOT_FOUND && is_commit ? gateway_find_commit(gateway, name)
                                                        : status;
+}
+
+const char *gateway_shown(const struct gateway *gateway)
+{
+    return gateway->set.is_project ? gateway->set.collection : gateway->space;
 }
 
 static bool gateway_lacks_version(struct request *request, const char *name)
@@ -303,8 +331,8 @@ static bool gateway_lacks_version(struct request *request, const char *name)
                              : "'meshnode tag SPACE' lists the tags; in S3, write a slash as @2F";
     return gateway_is_complete(request) &&
            request_refuse(gateway_code(request, gateway->protocol->no_version), 404,
-                          "'%s' has no version '%.64s' on this node; %s", gateway->space, name,
-                          remedy);
+                          "'%s' has no version '%.64s' on this node; %s", gateway_shown(gateway),
+                          name, remedy);
 }
 
 bool gateway_open_version(struct request *request, const char *name)
@@ -339,7 +367,7 @@ bool gateway_open_version(struct request *request, const char *name)
     (void)pthread_mutex_unlock(&gateway_hints.lock);
     (void)sodium_bin2hex(gateway->commit, sizeof gateway->commit, revision->digest,
                          GATEWAY_COMMIT_DIGITS / 2);
-    return gateway_check(request, meshsync_snapshot_open_at(reading->space, revision->tag,
+    return gateway_check(request, meshsync_snapshot_open_at(reading->space, revision->stored,
                                                             &reading->snapshot, &reading->error));
 }
 
@@ -367,8 +395,9 @@ meshsync_status gateway_verify(struct gateway *gateway, const char *collection)
         return status;
     }
     /* The loss of another file raises the count, and so needs a new verdict. */
-    (void)snprintf(text, sizeof text, "%s %u %.64s\n%.64s", gateway->commit, absent, gateway->space,
-                   collection);
+    (void)snprintf(text, sizeof text, "%s %u %.64s\n%.64s\n%.64s", gateway->commit, absent,
+                   gateway->space, collection,
+                   gateway->set.is_project ? gateway->revision.stored : "");
     (void)crypto_generichash(verdict.id, sizeof verdict.id, (const uint8_t *)text, strlen(text),
                              NULL, 0);
     struct gateway_verdict *slot = &gateway_verdicts.at[verdict.id[0]];
@@ -377,8 +406,8 @@ meshsync_status gateway_verify(struct gateway *gateway, const char *collection)
     verdict.is_intact = slot->is_intact;
     (void)pthread_mutex_unlock(&gateway_verdicts.lock);
     if (!is_known) {
-        status = msy_erased_tag_verify(reading->space, gateway->revision.tag, &verdict.is_intact,
-                                       &reading->error);
+        status = msy_revision_verify(&gateway->set, &gateway->revision, &verdict.is_intact,
+                                     &reading->error);
         if (status != MESHSYNC_OK) {
             return status;
         }

@@ -32,6 +32,7 @@ struct gateway {
     const struct gateway_protocol *protocol;
     const char *code; /* Of the error, or NULL to derive it from the status. */
     const char *space, *version, *collection, *path; /* As far as known, for the access log. */
+    struct msy_data_set set;
     const char *pushed;           /* The only collection of a pushed path, or NULL. */
     struct msy_revision revision; /* Zeros for the current state. */
     char commit[GATEWAY_COMMIT_DIGITS + 1];
@@ -58,8 +59,13 @@ bool gateway_check(struct request *request, meshsync_status status);
 /* Gets the date and time of a timestamp in UTC. */
 struct tm gateway_calendar(uint64_t hlc);
 
-/* Opens a space by its name or id, if the token covers it. */
-bool gateway_open_space(struct request *request, const char *name);
+/* Opens a space or a path of a project by name, if the token covers it. Unless `next` is NULL, it
+ * may name a path of the project `name`. */
+bool gateway_open_space(struct request *request, const char *name, const char *next);
+/* Gets the name of the only space that the token covers, or NULL. */
+const char *gateway_only_space(const struct request *request);
+/* Gets the name of what is open, for a message. */
+const char *gateway_shown(const struct gateway *gateway);
 /* Opens a snapshot at a tag, alias or commit, or of the current state if `name` is NULL. */
 bool gateway_open_version(struct request *request, const char *name);
 /* Checks that the node has caught up, and is still a member. Otherwise it can tell neither what is

@@ -116,8 +116,9 @@ static bool hub_list(struct request *request, const struct hub_path *path)
 static void hub_print_head(struct request *request, const struct hub_path *path)
 {
     const struct gateway *gateway = request->gateway;
-    char id[2 * (MESHSYNC_NAME_BYTES_MAX + 1)];
-    (void)snprintf(id, sizeof id, "%s/%s", path->space, gateway->collection);
+    char id[MSY_DATA_SET_NAME_BYTES + MSY_WC_NAME_BYTES];
+    (void)snprintf(id, sizeof id, "%s/%s", path->space,
+                   path->collection != NULL ? path->collection : "");
     io_text(&request->ctx.io, "{\"id\":");
     hub_print_text(request, id, strlen(path->collection != NULL ? id : path->space));
     io_printf(&request->ctx.io,
@@ -284,12 +285,11 @@ static meshsync_status hub_print_names(struct request *request, bool are_aliases
     struct io *io = &request->ctx.io;
     struct msy_revision revision;
     meshsync_tag tag = {.size = sizeof tag};
-    char name[sizeof tag.name] = "";
-    char text[sizeof "refs/heads/" + sizeof name];
+    const char *name = tag.name;
+    char text[sizeof "refs/heads/" + sizeof tag.name];
     meshsync_status status = MESHSYNC_OK;
-    for (size_t count = 0; (status = meshsync_tag_next(reading->space, name, &tag,
-                                                       &reading->error)) == MESHSYNC_OK;) {
-        memcpy(name, tag.name, sizeof name);
+    for (size_t count = 0;
+         (status = msy_revision_next(&gateway->set, &tag, &reading->error)) == MESHSYNC_OK;) {
         if ((tag.of[0] != '\0') != are_aliases) {
             continue;
         }
@@ -298,8 +298,7 @@ static meshsync_status hub_print_names(struct request *request, bool are_aliases
         io_text(io, ",\"ref\":");
         (void)snprintf(text, sizeof text, "refs/%s/%s", are_aliases ? "heads" : "tags", name);
         hub_print_text(request, text, strlen(text));
-        if (msy_revision_find(reading->space, name, gateway->pushed != NULL, &revision,
-                              &reading->error) == MESHSYNC_OK) {
+        if (msy_revision_find(&gateway->set, name, &revision, &reading->error) == MESHSYNC_OK) {
             io_printf(
                 io, ",\"targetCommit\":\"%s\"}",
                 sodium_bin2hex(text, sizeof text, revision.digest, GATEWAY_COMMIT_DIGITS / 2));
@@ -375,8 +374,9 @@ static bool hub_is_plain(const struct request *request)
 static char *hub_link(struct request *request, const struct hub_path *path)
 {
     const struct gateway *gateway = request->gateway;
-    const char *const parts[] = {path->kind, path->space,     gateway->collection,
-                                 "tree",     gateway->commit, path->path};
+    const char *const parts[] = {
+        path->kind, path->space,     path->collection != NULL ? path->collection : MSY_WC_FILES,
+        "tree",     gateway->commit, path->path};
     char *text = NULL;
     size_t len = 0;
     FILE *file = open_memstream(&text, &len);
@@ -420,14 +420,24 @@ static bool hub_open(struct request *request, struct hub_path *path)
     const size_t at = hub_path_begin(target, path);
     /* Without a route, the first segment need not be a space. */
     const bool has_route = target->segments_count >= (path->action == HUB_FILE ? at + 3 : at);
-    if (has_route && !gateway_open_space(request, path->space)) {
+    const char *next = at < target->segments_count ? target->segments[at].data : "";
+    if (has_route && !gateway_open_space(request, path->space, next)) {
         return false;
     }
-    const bool is_known = has_route && hub_path_end(target, at, gateway->pushed != NULL, path) &&
+    const bool is_short = gateway->pushed != NULL && strcmp(next, gateway->pushed) != 0;
+    const bool is_known = has_route && hub_path_end(target, at, is_short, path) &&
                           (path->action == HUB_PATHS) == ((request->flags & ROUTE_BODY) != 0);
-    gateway->collection = path->collection != NULL ? path->collection : gateway->pushed;
+    const bool is_own = gateway->pushed != NULL &&
+                        (path->collection == NULL || strcmp(path->collection, MSY_WC_FILES) == 0 ||
+                         strcmp(path->collection, gateway->pushed) == 0);
+    gateway->collection = is_own ? gateway->pushed : path->collection;
     gateway->version = path->revision;
     gateway->path = path->path;
+    if (is_known && gateway->set.is_project && !is_own) {
+        return request_refuse(gateway_code(request, gateway->protocol->no_collection), 404,
+                              "'%.64s' is a path, so name its repository '%.64s/files'",
+                              path->space, path->space);
+    }
     if (is_known && gateway->collection != NULL) {
         return path->action == HUB_REFS || path->action == HUB_ACCESS
                    ? hub_has_repository(request)

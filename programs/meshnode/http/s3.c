@@ -147,6 +147,31 @@ static bool s3_takes(struct request *request, const char *known)
 
 /* ---- Listings ---- */
 
+static void s3_print_bucket(struct request *request, const struct msy_data_set *set)
+{
+    char name[MSY_DATA_SET_NAME_BYTES];
+    msy_data_set_name(set, gateway_only_space(request), name);
+    io_text(&request->ctx.io, "<Bucket>");
+    (void)s3_element(&request->ctx.io, "Name", name);
+    io_text(&request->ctx.io, "<CreationDate>1970-01-01T00:00:00.000Z</CreationDate></Bucket>");
+}
+
+/* A space is a bucket, but a project has one for each path. */
+static meshsync_status s3_print_space(struct request *request, meshsync_space *space)
+{
+    meshsync_error *error = &request->gateway->reading.error;
+    struct msy_data_set set;
+    meshsync_status status = MESHSYNC_OK;
+    (void)msy_data_set_open(space, &set, error); /* A request for the bucket reports a failure. */
+    if (!set.is_project) {
+        s3_print_bucket(request, &set);
+    }
+    while ((status = msy_data_set_next(&set, error)) == MESHSYNC_OK) {
+        s3_print_bucket(request, &set);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 static void s3_print_buckets(struct request *request)
 {
     struct io *io = &request->ctx.io;
@@ -154,18 +179,12 @@ static void s3_print_buckets(struct request *request)
     meshsync_status status = MESHSYNC_OK;
     io_text(io, S3_XML "<ListAllMyBucketsResult" S3_NAMESPACE
                        "><Owner><ID>meshsync</ID></Owner><Buckets>");
-    for (uint32_t i = 0; (status = meshsync_space_at(request->ctx.node, i, &space)) == MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK &&
+                         (status = meshsync_space_at(request->ctx.node, i, &space)) == MESHSYNC_OK;
          i++) {
         const char *name = meshsync_space_name(space);
         if (name != NULL && http_may_use_space(&request->ctx, name)) {
-            /* A client would take the part after a slash for the start of a key. */
-            char hex[2 * MESHSYNC_SPACE_ID_BYTES + 1];
-            const uint8_t *id = strchr(name, '/') != NULL ? meshsync_space_id(space) : NULL;
-            io_text(io, "<Bucket>");
-            (void)s3_element(
-                io, "Name",
-                id != NULL ? sodium_bin2hex(hex, sizeof hex, id, MESHSYNC_SPACE_ID_BYTES) : name);
-            io_text(io, "<CreationDate>1970-01-01T00:00:00.000Z</CreationDate></Bucket>");
+            status = s3_print_space(request, space);
         }
     }
     io_text(io, "</Buckets></ListAllMyBucketsResult>");
@@ -371,7 +390,7 @@ static bool s3_respond(struct request *request)
         if (s3_takes(request, "")) {
             s3_print_buckets(request);
         }
-    } else if (!gateway_open_space(request, target->segments[0].data)) {
+    } else if (!gateway_open_space(request, target->segments[0].data, NULL)) {
         return respond_result(request);
     } else if (http_target_join(target, 1)[0] != '\0') {
         return s3_respond_object(request, target->segments[1].data);

@@ -133,9 +133,9 @@ static meshsync_status s3_resolve(struct gateway *gateway, const char *name,
 {
     struct reading *reading = &gateway->reading;
     meshsync_status status =
-        msy_revision_find(reading->space, name, false, &gateway->revision, &reading->error);
+        msy_revision_find_tag(&gateway->set, name, &gateway->revision, &reading->error);
     if (status != MESHSYNC_E_NOT_FOUND && gateway->pushed != NULL) {
-        status = msy_revision_find(reading->space, name, true, &gateway->revision, &reading->error);
+        status = msy_revision_find(&gateway->set, name, &gateway->revision, &reading->error);
     }
     s3_part_format(status == MESHSYNC_OK ? gateway->revision.tag : "", tag);
     return status;
@@ -147,7 +147,7 @@ static bool s3_lacks_tag(struct request *request, const char *name)
            request_refuse(gateway_code(request, "NoSuchKey"), 404,
                           "'%s' has no tag or alias '%.64s' on this node; list '" S3_TAGS
                           "/' to see them, or create one with 'meshnode tag'",
-                          request->gateway->space, name);
+                          gateway_shown(request->gateway), name);
 }
 
 bool s3_open_tag(struct request *request, const char *name)
@@ -190,12 +190,10 @@ static bool s3_collect_tags(struct request *request, struct listed_array *keys, 
 {
     struct reading *reading = &request->gateway->reading;
     meshsync_tag tag = {.size = sizeof tag};
-    char name[sizeof tag.name] = "";
     meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK && (status = meshsync_tag_next(reading->space, name, &tag,
+    while (status == MESHSYNC_OK && (status = msy_revision_next(&request->gateway->set, &tag,
                                                                 &reading->error)) == MESHSYNC_OK) {
-        memcpy(name, tag.name, sizeof name);
-        status = s3_collect(&request->gateway->listing, keys, root, name);
+        status = s3_collect(&request->gateway->listing, keys, root, tag.name);
     }
     for (size_t i = 0; i < keys->count; i++) {
         strchr(keys->at[i]->name, '\0')[-1] = end;

@@ -161,7 +161,10 @@ static bool report_json(struct cli_context *ctx, enum path_report_kind kind,
         return report_summary_json(ctx, report);
     }
     for (size_t i = 0; good && kind == PATH_REPORT_LOG && i < report->versions_count; i++) {
-        good = json_line(ctx, report_version_json(report->versions[i]));
+        json_t *line = report_version_json(report->versions[i]);
+        good = report->collection[0] == '\0' ||
+               json_put(line, "collection", report_text(report->collection));
+        good = json_line(ctx, line) && good;
     }
     for (size_t i = 0; good && kind == PATH_REPORT_DIFF && i < report->files_count; i++) {
         good = json_line(ctx, report_file_json(report, i));

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Chooses the node of a command, and decides whether an argument names a space or a pushed path. */
+#include <libgen.h>
 #include <meshsync/storage.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +12,9 @@
 #include "home_paths.h"
 #include "secret/unlock.h"
 #include "share/sharing.h"
+#include "versions/project_route.h"
 #include "versions/versions.h"
+#include "workcopy/manifest.h"
 
 /* The second forms of two commands, whose help describes them. A running node never gets them. */
 static const struct cli_command route_status = {.name = "status",
@@ -135,6 +138,46 @@ static bool route_takes_second(struct cli_context *ctx, const struct cli_command
     return second == &route_status || ctx->args.argc == 1 || route_is_path(ctx, ctx->args.argv[0]);
 }
 
+static bool route_names_space(struct cli_context *ctx, const char *name)
+{
+    struct msy_wc_lookup found;
+    meshsync_node *node = NULL;
+    meshsync_space *space = NULL;
+    (void)route_default(ctx, NULL); /* versions_route() reports a failure. */
+    const bool names = versions_lookup(ctx, name, &found, NULL) != MESHSYNC_E_NOT_FOUND ||
+                       route_open(ctx, &node, NULL) != MESHSYNC_OK ||
+                       meshsync_space_find(node, name, &space, NULL) == MESHSYNC_OK;
+    (void)meshsync_node_close(node); /* Nothing was written. */
+    return names;
+}
+
+bool versions_have_project(void)
+{
+    struct msy_wc_lookup found;
+    return msy_wc_lookup(MSY_WC_PROJECT_NAME, NULL, &found, NULL) != MESHSYNC_E_NOT_FOUND;
+}
+
+/* Returns true if the arguments are complete once the work tree's project precedes them. */
+static bool route_omits_project(struct cli_context *ctx, int argc, char **argv)
+{
+    static char project[] = MSY_WC_PROJECT_NAME;
+    char ignored[CLI_MESSAGE_BYTES_MAX];
+    struct cli_command shorter = *ctx->command;
+    shorter.args_min--;
+    shorter.args_max--;
+    if (!project_route_may_omit(ctx->command) || !versions_have_project() ||
+        !cli_parse(&shorter, argc, argv, &ctx->args, ignored) ||
+        cli_given(&ctx->args, CLI_OPT_HELP)) {
+        return false;
+    }
+    const bool recovers = shorter.handler == cmd_storage_recover; /* There is no space yet. */
+    if (ctx->args.argc > 0 && !recovers && route_names_space(ctx, ctx->args.argv[0])) {
+        return false;
+    }
+    project_route_insert(&ctx->args, 0, project);
+    return true;
+}
+
 bool versions_parse(struct cli_context *ctx, int argc, char **argv,
                     char message[CLI_MESSAGE_BYTES_MAX])
 {
@@ -150,6 +193,9 @@ bool versions_parse(struct cli_context *ctx, int argc, char **argv,
             return true;
         }
     }
+    if (route_omits_project(ctx, argc, argv)) {
+        return true;
+    }
     cli_args_fini(&ctx->args);
     return cli_parse(ctx->command, argc, argv, &ctx->args, message);
 }
@@ -158,46 +204,92 @@ bool versions_parse(struct cli_context *ctx, int argc, char **argv,
 static int route_count_spaces(const struct cli_context *ctx)
 {
     const struct cli_command *command = ctx->command;
-    const char *first = command->arguments + (command->arguments[0] == '[');
-    if (ctx->args.argc == 0 || command->handler == cmd_space_create ||
-        command->handler == cmd_storage_recover ||
+    if (ctx->args.argc == 0 || command->handler == cmd_storage_recover ||
         (command->handler == cmd_sql && ctx->args.argc == 1)) {
         return 0;
     }
-    return strcmp(first, "SPACE...") == 0
-               ? ctx->args.argc
-               : strncmp(first, "SPACE", 5) == 0 ||
-                     (strncmp(command->name, "space ", 6) == 0 && strncmp(first, "NAME", 4) == 0);
+    return strcmp(command->arguments, "SPACE...") == 0 ? ctx->args.argc
+                                                       : project_route_takes_space(command);
 }
 
-/* Replaces a path with the name of its space. The first argument also selects the node. */
+/* Replaces a Git revision after --at or --as with the version that it pins. */
+static int route_revisions(struct cli_context *ctx, const char *path)
+{
+    static char versions[2][MSY_WC_NAME_BYTES];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_options node_options;
+    cli_node_options(ctx, &node_options);
+    node_options.path = NULL;
+    /* Only 'tag' asks other machines. */
+    const meshsync_workcopy_options options = {
+        .size = sizeof options,
+        .node_options = &node_options,
+        .directory = ctx->dir,
+        .flags = ctx->command->handler == cmd_tag ? 0 : MESHSYNC_WORKCOPY_OFFLINE};
+    for (int i = 0; i < ctx->args.given_count; i++) {
+        struct cli_use *use = &ctx->args.given[i];
+        char *version = versions[use->option == CLI_OPT_AT];
+        if (use->option != CLI_OPT_AT && use->option != CLI_OPT_ALIAS_OF) {
+            continue;
+        }
+        const meshsync_status status =
+            msy_wc_lookup_revision(path, use->text, &options, version, &error);
+        if (status != MESHSYNC_OK) {
+            return cli_error(ctx, status, &error);
+        }
+        use->text = version[0] != '\0' ? version : use->text;
+    }
+    return CLI_EXIT_DONE;
+}
+
+/* Replaces a path or the project's file with the name of its space. The first argument also selects
+ * the node. */
 static int route_replace(struct cli_context *ctx, int index)
 {
     static char names[CLI_GIVEN_MAX][MESHSYNC_NAME_BYTES_MAX + 1];
     meshsync_error error = {.status = MESHSYNC_OK};
     struct msy_wc_lookup found;
     meshsync_node *node = NULL;
-    char **argument = &ctx->args.argv[index];
+    const char *given = ctx->args.argv[index];
+    int code = CLI_EXIT_DONE;
     if (index >= CLI_GIVEN_MAX) {
         return cli_usage(ctx, "too many paths: at most %d are allowed", CLI_GIVEN_MAX);
     }
-    meshsync_status status = versions_lookup(ctx, *argument, &found, &error);
+    meshsync_status status = versions_lookup(ctx, given, &found, &error);
     if (status == MESHSYNC_OK) {
         route_use(ctx, index == 0 ? found.node : "");
+        code = found.is_project ? code : route_revisions(ctx, found.path);
         status = route_open(ctx, &node, &error);
     }
     meshsync_space *space = status == MESHSYNC_OK ? sharing_space(node, found.space) : NULL;
-    int code = CLI_EXIT_DONE;
-    if (space != NULL) {
-        (void)snprintf(names[index], sizeof names[index], "%s", meshsync_space_name(space));
-        *argument = names[index];
-    } else {
+    if (code == CLI_EXIT_DONE && space == NULL) {
         code = status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
-                   ? cli_fail(ctx, MESHSYNC_E_NOT_FOUND, VERSIONS_NOT_ON_NODE, ctx->dir, *argument)
+                   ? cli_fail(ctx, MESHSYNC_E_NOT_FOUND, VERSIONS_NOT_ON_NODE, ctx->dir, given)
                    : cli_error(ctx, status, &error);
+    } else if (code == CLI_EXIT_DONE) {
+        struct msy_data_set set = {.space = space, .is_pushed = true, .is_project = true};
+        memcpy(set.collection, found.collection, sizeof set.collection);
+        (void)snprintf(names[index], sizeof names[index], "%s", meshsync_space_name(space));
+        ctx->args.argv[index] = names[index];
+        code = found.is_project              ? project_route_whole(ctx, space)
+               : found.collection[0] != '\0' ? project_route_narrow(ctx, &set, given)
+                                             : code;
     }
     (void)meshsync_node_close(node); /* Nothing was written. */
     return code;
+}
+
+/* A project is recovered whole, and so does not get the name of one path. */
+static void route_recovery(struct cli_context *ctx)
+{
+    static char name[MSY_WC_NAME_BYTES];
+    struct msy_wc_lookup path, project;
+    if (versions_lookup(ctx, ctx->args.argv[0], &path, NULL) == MESHSYNC_OK &&
+        versions_lookup(ctx, MSY_WC_PROJECT_NAME, &project, NULL) == MESHSYNC_OK &&
+        memcmp(path.space, project.space, sizeof path.space) == 0) {
+        msy_wc_space_stem(basename(dirname(project.path)), name);
+        ctx->args.argv[0] = name;
+    }
 }
 
 int versions_route(struct cli_context *ctx)
@@ -224,6 +316,9 @@ int versions_route(struct cli_context *ctx)
         handler == cmd_ls || handler == cmd_cat) {
         versions_choose_node(ctx, first);
         return CLI_EXIT_DONE;
+    }
+    if (handler == cmd_storage_recover) {
+        route_recovery(ctx);
     }
     int code = CLI_EXIT_DONE;
     for (int i = 0; i < route_count_spaces(ctx) && code == CLI_EXIT_DONE; i++) {

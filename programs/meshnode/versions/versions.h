@@ -64,6 +64,8 @@ meshsync_status versions_lookup(const struct cli_context *ctx, const char *path,
                                 struct msy_wc_lookup *found, meshsync_error *error);
 /* Sets ctx->dir to the node that a push or pull of `path` uses. `path` may be NULL. */
 void versions_choose_node(struct cli_context *ctx, const char *path);
+/* True in the work tree of a project. */
+bool versions_have_project(void);
 bool versions_have_storage(struct cli_context *ctx, const struct msy_wc_lookup *found);
 /* Returns true for the space of a pushed path. */
 bool versions_are_in(meshsync_space *space);

@@ -214,6 +214,8 @@ static meshsync_status go_meshsync_tag_delete(uintptr_t space_, char * name_, ch
 { return meshsync_tag_delete((meshsync_space *)space_, (const char *)name_, (meshsync_token *)token_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_tag_next(uintptr_t space_, char * after_, char * tag_, char * error_)
 { return meshsync_tag_next((meshsync_space *)space_, (const char *)after_, (meshsync_tag *)tag_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_workcopy_project_create(char * directory_, void * options_, void * report_, char * error_)
+{ return meshsync_workcopy_project_create((const char *)directory_, (const meshsync_workcopy_options *)options_, (meshsync_workcopy_report **)report_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_workcopy_push(char * path_, void * options_, void * report_, char * error_)
 { return meshsync_workcopy_push((const char *)path_, (const meshsync_workcopy_options *)options_, (meshsync_workcopy_report **)report_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_workcopy_pull(char * path_, void * options_, void * report_, char * error_)
@@ -1765,6 +1767,13 @@ func (c *Call) TagNext(space_ Space, after_ *byte, tag_ *Tag) bool {
 		tag_.Size = 1560
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_tag_next(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(after_)), (*C.char)(unsafe.Pointer(tag_)), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyProjectCreate(directory_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
+	if options_ != nil {
+		options_.Size = 152
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_workcopy_project_create((*C.char)(unsafe.Pointer(directory_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) WorkcopyPush(path_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {

@@ -56,6 +56,25 @@ fn push_and_pull() -> Outcome {
 }
 
 #[test]
+fn project() -> Outcome {
+    let home = folder();
+    let [work, node] = ["work", "node"].map(|name| home.0.join(name));
+    assert!(std::process::Command::new("git").args(["init", "-q"]).arg(&work).status()?.success());
+    let here = Options { directory: Some(&node), ..Default::default() };
+    let project = create_project(&work, here)?;
+    for name in ["a", "b"] {
+        let path = work.join(name);
+        fs::write(&path, name)?;
+        let pushed = push(&path, here)?;
+        assert_eq!((&pushed.space, pushed.collection.as_str()), (&project.space, name));
+        fs::remove_file(&path)?;
+        pull(&path, here)?;
+        assert_eq!(fs::read_to_string(&path)?, name);
+    }
+    Ok(())
+}
+
+#[test]
 fn push_to_directory() -> Outcome {
     let home = folder();
     let [path, node, disk, moved] = ["f", "node", "disk", "moved"].map(|name| home.0.join(name));

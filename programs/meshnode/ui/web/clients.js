@@ -4,6 +4,7 @@ import { use } from "./api.js";
 import { useCounts } from "./counts.js";
 import { h } from "./dom.js";
 import { quote } from "./format.js";
+import { choosePath } from "./versions.js";
 import { card, command, facts, loaded, muted, notice, select } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
 /** @import {Page, Pushed, Tag} from "./shapes.js" */
@@ -20,16 +21,18 @@ function meshnode(page, words) {
 }
 
 /** @param {Page} page @param {string | undefined} tag @param {string} [collection] Absent for a
- * pushed path. */
-function settings(page, tag, collection) {
+ * pushed path.
+ * @param {string} [ofProject] The collection of a project's path. */
+function settings(page, tag, collection, ofProject) {
   const endpoint = new URL(".", location.href).href.slice(0, -1);
   const { name, id } = page.space;
   // Clients refuse other names, and the Hub's routes use these two.
   const space = /^[a-z0-9]+([._-][a-z0-9]+)*$/.test(name) && !/^(api|datasets)$/.test(name)
     ? name : id;
-  const path = [space, ...[tag ?? "now", collection ?? []].flat().map(keyPart)].join("/");
+  const bucket = ofProject ? `${space}.${ofProject}` : space;
+  const path = [bucket, ...[tag ?? "now", collection ?? []].flat().map(keyPart)].join("/");
   const copy = path.replace(/[^\w.]+/g, "-");
-  const repository = `${space}/${collection ?? "files"}`;
+  const repository = `${space}/${collection ?? ofProject ?? "files"}`;
   const token = `token create client-$(date +%s%N) --role read --space=${quote(name)} --s3`;
   return [
     card("Credentials", null, facts([
@@ -67,9 +70,11 @@ function choice(page, name, options) {
 
 /** @param {Page} page @param {Pushed[]} versions */
 function ofPushedPath(page, versions) {
-  const { chosen, list } = choice(page, "Version", [...versions]
+  const { path, paths, own } = choosePath(page, "clients", versions);
+  const { chosen, list } = choice(page, "Version", own
     .sort((a, b) => Number(b.main) - Number(a.main)).map(({ id, tags }) => tags[0] ?? id));
-  return [h("div.card.padded", {}, h("div.pairs", {}, list)), ...settings(page, chosen)];
+  return [h("div.card.padded", {}, h("div.pairs", {}, paths, list)),
+    ...settings(page, chosen, undefined, path)];
 }
 
 /** An alias can move during a copy, so only tags are offered.

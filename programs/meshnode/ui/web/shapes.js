@@ -57,7 +57,7 @@
  *
  * @typedef {{id: string, tags: string[], parents: string[], message: Bytes, author: Bytes,
  *   time_ms: number, files: number, bytes: number, main: boolean, head: boolean,
- *   detached: boolean}} Pushed
+ *   detached: boolean, collection?: string}} Pushed
  * @typedef {{path: Bytes, change: string, bytes_before: number, bytes: number}} FileChange
  *
  * @typedef {{code: string, severity: string, node: string | null, peer: string | null,

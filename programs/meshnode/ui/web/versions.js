@@ -43,15 +43,16 @@ function versionCard(page, list, current) {
       (older) => linkWith(page, { older })));
 }
 
-/** @param {Page} page @param {string} from @param {string} to */
-function changedFiles(page, from, to) {
+/** @param {Page} page @param {string} from @param {string} to @param {string} [collection] */
+function changedFiles(page, from, to, collection) {
   const skip = Number(page.params.skip) || 0;
   /** @type {Resource<FileChange>} */
-  const list = use(`${page.path}/version-diff${query({ from, to })}`, page.space.changes,
-    { lines: FILES_SHOWN, skip, waitMs: COMPARING_MS_MAX });
+  const list = use(`${page.path}/version-diff${query({ from, to, collection })}`,
+    page.space.changes, { lines: FILES_SHOWN, skip, waitMs: COMPARING_MS_MAX });
   /** @param {Bytes} key @param {string} at @param {number} bytes */
   const file = (key, at, bytes) => h("div.line.end", {}, size(bytes),
-    fileButton(page, { collection: PUSHED_COLLECTION, key, at }, `${label(key)} of ${at}`));
+    fileButton(page, { collection: collection ?? PUSHED_COLLECTION, key, at },
+      `${label(key)} of ${at}`));
   return loaded(list, (lines) => [
     lines.length === 0
       ? empty("good", `No ${skip ? "more " : ""}differences`, !skip && "The files are the same.")
@@ -81,12 +82,23 @@ function differenceCard(page, all, to) {
         select("To", [...titles.values()], titles.get(to), choose("to"))),
       !from && page.params.from === undefined && parents.length > 0
         && muted("The previous version was pruned, so all files are listed.")),
-    changedFiles(page, from, to));
+    changedFiles(page, from, to, all[0].collection));
 }
 
 /** Has a line only if the space is that of a pushed path.
  * @param {Page} page @returns {Resource<Pushed>} */
 export const anyVersion = (page) => use(`${page.path}/versions`, page.period, { lines: 1 });
+
+/** Offers the paths of a project, and returns that list and the versions of the chosen one.
+ * @param {Page} page @param {string} view @param {Pushed[]} all */
+export function choosePath(page, view, all) {
+  const paths = [...new Set(all.flatMap(({ collection }) => collection ?? []))];
+  const path = paths.find((name) => name === page.params.path) ?? paths.at(0);
+  return { path, own: all.filter(({ collection }) => collection === path),
+    paths: path !== undefined && select("Path", paths, path, (name) => {
+      location.hash = page.link(view, { path: name });
+    }) };
+}
 
 /** @param {Page} page */
 export function versions(page) {
@@ -98,12 +110,14 @@ export function versions(page) {
         "Choose the space of a pushed path. To record a directory or file, run:",
         command("meshnode push PATH")));
     }
-    const heads = all.filter(({ head }) => head);
-    const to = String(page.params.to ?? (heads[0] ?? all[0]).id);
+    const { paths, own } = choosePath(page, "versions", all);
+    const heads = own.filter(({ head }) => head);
+    const to = String(page.params.to ?? (heads[0] ?? own[0]).id);
     return [
+      paths && h("div.card.padded", {}, h("div.pairs", {}, paths)),
       heads.length > 1 && notice("warn", `${heads.length} versions were pushed independently.`,
         ["To combine them, run ", command("meshnode pull PATH --at main --merge"), " and push."]),
-      versionCard(page, list, to), differenceCard(page, all, to),
+      versionCard(page, { ...list, lines: own }, to), differenceCard(page, own, to),
     ];
   });
 }
