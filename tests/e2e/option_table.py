@@ -594,7 +594,8 @@ COMMANDS["share"] = Command("share absent", {
     **HOSTING, **borrowed("import", "key format encoding separator decimal skip-lines comment "
                                     "quote short-rows list duplicates skip-missing-keys missing "
                                     "date-order spreadsheet all-rows skip-headers"),
-    **borrowed("run", "http"), "read-key": PUSHED_NAME, "write-key": PUSHED_NAME,
+    **borrowed("run", "http"), "read-key": PUSHED_NAME,
+    "write-key": replace(PUSHED_NAME, shown_by="tests/e2e/test_write_keys.py"),
     "revoke-key": PUSHED_NAME,
     "write": Option(shown_by=SHARING), "overwrite": Option(shown_by=SHARING), **SENDING_EDITS,
     "expires": replace(SPAN, shown_by=SHARING),

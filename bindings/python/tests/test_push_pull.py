@@ -4,6 +4,10 @@
 import os
 import pickle
 import shutil
+import socket
+import tempfile
+import threading
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -102,6 +106,57 @@ def test_a_colleague_and_a_job():
         assert ms.push("job", key=key).copies == 1
         ms.pull("d", at="main", node=node)
         assert tree("d") == tree("job")
+
+
+@contextmanager
+def gate_before(path):
+    """Takes the place of a listening socket. One connection passes while the event is set."""
+    def pump(source, target):
+        with suppress(OSError):
+            while (data := source.recv(65536)) and gate.wait(60):
+                target.sendall(data)
+
+    def serve():
+        with listener.accept()[0] as outer, socket.socket(socket.AF_UNIX) as inner:
+            inner.connect(path + "2")
+            back = threading.Thread(target=pump, args=(inner, outer), daemon=True)
+            back.start()
+            pump(outer, inner)
+            inner.shutdown(socket.SHUT_RDWR)
+            back.join(60)
+
+    gate, server = threading.Event(), threading.Thread(target=serve, daemon=True)
+    gate.set()
+    os.rename(path, path + "2")
+    with socket.create_server(path, family=socket.AF_UNIX) as listener:
+        server.start()
+        yield gate
+        server.join(60)
+
+
+@pytest.mark.parametrize("size", [1, 3000])
+def test_a_job_stays_until_its_version_is_readable(size):
+    """The member discards the version's history while its changes are held up."""
+    with tempfile.TemporaryDirectory() as short, ms.open("node", listen=f"unix:{short}/s") as node:
+        space = node.space(push({"a": b"1"}, node=node).space)
+        key, phases = space.create_write_key("ci"), set()
+
+        def interfere(now):
+            if now.phase == "reading":
+                gate.clear()
+            elif now.phase == "sending" and now.phase not in phases:
+                push({"a": b"2"}, node=node, offline=True)
+                push({"a": b"3"}, node=node, offline=True)
+                space.compact()
+                gate.set()
+            phases.add(now.phase)
+
+        shutil.copy("d.mesh", "job.mesh")
+        result = {"result": b"r" * size}
+        with gate_before(f"{short}/s") as gate:
+            version = push(result, "job", key=key, detach=True, progress=interfere).version
+        ms.pull("d", at=version, node=node, offline=True)
+        assert tree("d") == result
 
 
 def test_an_encrypted_node():

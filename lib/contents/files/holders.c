@@ -12,7 +12,9 @@
 #include "files/follower.h"
 #include "files/policy.h"
 #include "files/receipts.h"
+#include "files/references.h"
 #include "files/tag_scan.h"
+#include "files/wait_tag.h"
 #include "node/node_stats.h"
 
 enum {
@@ -450,6 +452,17 @@ static bool holders_has_change(struct msy_files_space *own, const uint8_t *id)
            meshsync_wait((meshsync_space *)own->space->handle, &token, 0, 0, NULL) == MESHSYNC_OK;
 }
 
+static bool holders_reads_tag(struct msy_files_space *own, const uint8_t *id)
+{
+    meshsync_snapshot *snapshot = NULL;
+    if (memchr(id, '\0', MSY_QUESTION_AT) == NULL ||
+        msy_references_open(own->space, (const char *)id, &snapshot) != MESHSYNC_OK) {
+        return false;
+    }
+    msy_snapshot_free(snapshot);
+    return true;
+}
+
 /* An unpinned copy that awaits its own hand-over does not count, because it may be handed to the
  * asker. */
 static bool holders_keeps(struct msy_files_space *own, const struct msy_policy_verdict *verdict)
@@ -480,6 +493,10 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
     const struct msy_cstore_info *info = &verdict.info;
     if (own->files->node->is_read_key) { /* Earlier releases still ask. */
         return false;
+    }
+    if (question == MSY_TRANSFER_HAS_CHANGE &&
+        root->id[MSY_QUESTION_AT] == MSY_QUESTION_READS_TAG) {
+        return holders_reads_tag(own, root->id);
     }
     if (question == MSY_TRANSFER_HAS_CHANGE) {
         return root->id[MSY_QUESTION_AT] != 0 ? msy_folder_hooks.answer(own->space, root->id)

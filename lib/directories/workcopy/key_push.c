@@ -7,6 +7,7 @@
 
 #include "api/check_arguments.h"
 #include "api/tag_publish.h"
+#include "files/wait_tag.h"
 #include "node/write_key.h"
 #include "storage/packs.h"
 #include "workcopy/erased.h"
@@ -194,7 +195,12 @@ static meshsync_status job_name(struct msy_wc_push *push, const struct msy_wc_de
     (void)msy_wc_qualify(call->collection, push->version.tag, name);
     const struct msy_tag_publication tag = {
         .name = name, .version = push->base.ref.name, .note = push->base.message};
-    meshsync_status status = msy_wc_job_check(call);
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .progress = msy_wc_forward_progress,
+                                              .user = call,
+                                              .stall_ms = call->options.timeout_ms};
+    meshsync_status status = msy_files_wait_tag(call->space, tag.version, &options, call->error);
+    status = status == MESHSYNC_OK ? msy_wc_job_check(call) : status;
     if (status == MESHSYNC_OK && push->version.tag[0] != '\0') {
         status = msy_tag_publish(call->space, &tag, NULL, call->error);
     }
