@@ -5,7 +5,8 @@ and on a twin that commits the same files directly. Both must have the same file
 and conflict on the same files. With `git install`, nobody pulls except to resolve a conflict.
 
 MESHSYNC_SEED and MESHSYNC_GIT_STEPS select the run, and an argument "plain" or "installed" a mode.
-Each file has one line and Git detects no renames, so the twin merges by file too."""
+Each file has one line, so the twin merges by file too. Files of different names never resemble each
+other, because some releases of Git detect renames in spite of merge.renames."""
 
 import os
 import random
@@ -90,12 +91,12 @@ class Checkout:
     def edit(self):
         """Changes and pushes some files. Two people may happen to make the same change."""
         self.run.count += 1
-        new = f"{self.run.count} {'x' * self.random.choice((0, 300))}\n"
+        new = f"{self.run.count:04} " * self.random.choice((1, 60))
         changes = {}
-        for data in (*self.random.sample((None, None, "same\n"), self.random.randrange(3)), new):
+        for data in (*self.random.sample((None, None, "same "), self.random.randrange(3)), new):
             changes[self.random.choice(PATHS), self.random.choice(FILES)] = data
         for (path, name), data in changes.items():
-            self.write(f"{path}/{name}", data)
+            self.write(f"{path}/{name}", data and f"{data}{path}/{name}\n")
         for path in sorted({path for path, _ in changes}):
             self.meshnode("push", path)
         self.both("add", "-A")
@@ -158,7 +159,7 @@ class Checkout:
     def switch(self):
         """A file that is not pushed yet comes along."""
         path = self.random.choice(PATHS)
-        self.write(f"{path}/new{self.run.count}", "carried\n")
+        self.write(f"{path}/new{self.run.count}", f"carried {self.run.count}\n")
         self.alike("switch", self.random.choice(self.branches("refs/heads")))
         self.follow()
         self.meshnode("push", path)
