@@ -96,6 +96,14 @@ def one_path(ada, ids):
     ada.must("tag", "images", "prod", "--delete", cwd="p")
     ada.checks.equal(tags(ada, "data/model")["prod"], other, "the other alias stays")
 
+    ada.must("rollout", "data/model", "prod", "v2", "--percent", "100", cwd="p")
+    says(ada, ":v2", "rollout", "data/model", "prod")
+    watched = ada.must("watch", "images", "--from", "start", "--limit", "5", cwd="p").lines()
+    ada.checks.equal({line["collection"] for line in watched}, {"images"}, "watch omits the others")
+    ada.must("undo", "images", "--to", "v1", cwd="p")
+    says(ada, "data/model 2", "get", "data/model", "files", "a", "--file", "-")
+    says(ada, "images 1", "get", "images", "files", "a", "--file", "-")
+
     says(ada, "none  files in images\n", "content", "want", "images", "none")
     says(ada, "ask", "content", "want", "images", "--delete")
     for path in PATHS:
@@ -230,6 +238,8 @@ def endpoints(ada, ids):
                   for name, at in (("images", "v1"), ("images", "v2"), ("model", "v1"))],
                  [200, 410, 410], "only the versions that have lost a file are incomplete")
 
+    ada.push({"a": b"outside"}, path="model")
+    checks.equal(client.s3("/model/main/a").body, b"data/model 2", "a later path takes no name")
     ada.push({"a": b"second"}, path="p/more/images")
     checks.equal(client.s3("/images/main/a").status, 409, "a name of two paths is refused")
     checks.that({"model", "p.images"} < buckets(client), "they are listed in full", buckets(client))

@@ -225,6 +225,14 @@ meshsync_status msy_data_set_find(meshsync_node *node, const char *name, const c
     return status == MESHSYNC_E_END ? MESHSYNC_E_NOT_FOUND : status;
 }
 
+bool msy_data_set_is_path(meshsync_node *node, const char *name)
+{
+    struct msy_data_set set;
+    meshsync_error ignored;
+    const meshsync_status status = msy_data_set_find(node, name, NULL, &set, &ignored);
+    return (status == MESHSYNC_OK && set.is_project) || status == MESHSYNC_E_CONFLICT;
+}
+
 void msy_data_set_name(const struct msy_data_set *set, const char *only,
                        char name[MSY_DATA_SET_NAME_BYTES])
 {

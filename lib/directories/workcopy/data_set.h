@@ -33,6 +33,8 @@ meshsync_status msy_data_set_find_space(meshsync_node *node, const char *name,
  * project that the name mentions, or NULL. */
 meshsync_status msy_data_set_find(meshsync_node *node, const char *name, const char *only,
                                   struct msy_data_set *set, meshsync_error *error);
+/* True if a new space of this name would hide a path from the clients that read it. */
+bool msy_data_set_is_path(meshsync_node *node, const char *name);
 /* Gets the shortest name by which msy_data_set_find() finds it. It has no slash. */
 void msy_data_set_name(const struct msy_data_set *set, const char *only,
                        char name[MSY_DATA_SET_NAME_BYTES]);

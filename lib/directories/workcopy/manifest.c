@@ -6,6 +6,7 @@
 
 #include "base/internal_collections.h"
 #include "base/json_scan.h"
+#include "workcopy/data_set.h"
 
 #define MANIFEST_KEY "manifest"
 enum { MANIFEST_STRING_BYTES_MAX = 2048, MANIFEST_SPACE_STEM_BYTES = 48 };
@@ -153,7 +154,9 @@ void msy_wc_space_name(meshsync_node *node, const char *wanted, char name[MSY_WC
     meshsync_space *other = NULL;
     msy_wc_space_stem(wanted, name);
     const size_t len = strlen(name);
-    for (unsigned i = 2; meshsync_space_find(node, name, &other, NULL) == MESHSYNC_OK; i++) {
+    for (unsigned i = 2; meshsync_space_find(node, name, &other, NULL) == MESHSYNC_OK ||
+                         msy_data_set_is_path(node, name);
+         i++) {
         (void)snprintf(name + len, MSY_WC_NAME_BYTES - len, "-%u", i);
     }
 }

@@ -9,6 +9,7 @@
 #include "files/shared_file.h"
 #include "secure/crypto.h"
 #include "workcopy/call.h"
+#include "workcopy/data_set.h"
 #include "workcopy/recovery_file.h"
 
 /* A collection of the local space of shares, which maps the names of spaces to paths. */
@@ -130,6 +131,8 @@ meshsync_status msy_wc_create_space(meshsync_node *node, const struct msy_wc_new
                 meshsync_space_leave(found, MESHSYNC_LEAVE_DISCARD, NULL) != MESHSYNC_OK) {
                 continue;
             }
+        } else if (msy_data_set_is_path(node, name)) {
+            continue;
         }
         status = new_space_reserve(local, name, wanted->path, error);
         if (status == MESHSYNC_OK) {

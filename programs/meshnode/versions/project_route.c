@@ -170,7 +170,10 @@ static int narrow_versions(struct cli_context *ctx, const struct msy_data_set *s
         }
     }
     for (int i = 0; i < args->given_count && status == MESHSYNC_OK; i++) {
-        if (args->given[i].option == CLI_OPT_AT && command->handler != cmd_tag) {
+        /* No command takes two of these. */
+        if (command->handler != cmd_tag &&
+            cli_options_have(CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_TO, CLI_OPT_FROM_VERSION),
+                             args->given[i].option)) {
             status = msy_revision_translate(set, &args->given[i].text, &revisions[0], &error);
         }
     }
