@@ -80,7 +80,7 @@ def exact(space: TxnMixin, version: str) -> str:
     return main_of(space, table) if is_main else version
 
 
-def check_own(space: TxnMixin, table: str, tag: str) -> None:
+def check_own(space: TxnMixin, table: str, tag: str | None) -> None:
     """Refuse the version of another path, at which this one may hold half of a push."""
     if tag and is_project(space) and not (_core.path_has_version(space, table, tag)
                                           if _ID.fullmatch(tag) else tag.startswith(f"{table}:")):

@@ -290,7 +290,7 @@ class MeshFileSystem(JoinsTransactions, PlansReads):
         own, tag = self._split(name)
         with contextlib.suppress(NotFound, Invalid):
             return node.space(own, create=False)
-        if project := projects(node) and self._versions.space_of(node, own, tag, self._inherited):
+        if projects(node) and (project := self._versions.space_of(node, own, tag, self._inherited)):
             return node.space(project, create=False)
         raise _missing(Path(name, "", ""), "no such space: create it with mkdir() or join it with "
                        "node.join()")
