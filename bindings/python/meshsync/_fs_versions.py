@@ -213,7 +213,7 @@ class Versions:
         try:
             return self._find(node, name, at, inherited)[0].report.space
         except NotFound as error:
-            return error.reports[0].space
+            return str(error.reports[0].space)
 
     def snapshot(self, node: Node, name: str, at: str | None,
                  inherited: dict[str, str]) -> Snapshot | PathSnapshot:

@@ -6,7 +6,6 @@
 
 #include "base/internal_collections.h"
 #include "base/json_scan.h"
-#include "workcopy/data_set.h"
 
 #define MANIFEST_KEY "manifest"
 enum { MANIFEST_STRING_BYTES_MAX = 2048, MANIFEST_SPACE_STEM_BYTES = 48 };
@@ -147,16 +146,4 @@ meshsync_status msy_wc_manifest_ensure(struct msy_wc_call *call, const char *pro
 void msy_wc_space_stem(const char *wanted, char name[MSY_WC_NAME_BYTES])
 {
     manifest_safe_name(wanted, true, name, MANIFEST_SPACE_STEM_BYTES);
-}
-
-void msy_wc_space_name(meshsync_node *node, const char *wanted, char name[MSY_WC_NAME_BYTES])
-{
-    meshsync_space *other = NULL;
-    msy_wc_space_stem(wanted, name);
-    const size_t len = strlen(name);
-    for (unsigned i = 2; meshsync_space_find(node, name, &other, NULL) == MESHSYNC_OK ||
-                         msy_data_set_is_path(node, name);
-         i++) {
-        (void)snprintf(name + len, MSY_WC_NAME_BYTES - len, "-%u", i);
-    }
 }

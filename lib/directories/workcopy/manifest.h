@@ -28,9 +28,7 @@ meshsync_status msy_wc_manifest_need_path(struct msy_wc_call *call,
 /* Creates the collections and the manifest, unless they exist. `project` is the name of a new
  * project, or NULL for a push. */
 meshsync_status msy_wc_manifest_ensure(struct msy_wc_call *call, const char *project);
-/* Derives a name that no space or path of the node has from a file name. */
-void msy_wc_space_name(meshsync_node *node, const char *wanted, char name[MSY_WC_NAME_BYTES]);
-/* The same without the number that makes it unique. */
+/* Derives the name of a space from a file name. It may be taken. */
 void msy_wc_space_stem(const char *wanted, char name[MSY_WC_NAME_BYTES]);
 
 #endif

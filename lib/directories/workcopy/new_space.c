@@ -10,6 +10,7 @@
 #include "secure/crypto.h"
 #include "workcopy/call.h"
 #include "workcopy/data_set.h"
+#include "workcopy/manifest.h"
 #include "workcopy/recovery_file.h"
 
 /* A collection of the local space of shares, which maps the names of spaces to paths. */
@@ -155,4 +156,16 @@ bool msy_wc_undo_join(meshsync_space *space)
            meshsync_access_explain(space, &question, &access, NULL) == MESHSYNC_OK &&
            access.reason == MESHSYNC_ACCESS_INVITED &&
            meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, NULL) == MESHSYNC_OK;
+}
+
+void msy_wc_space_name(meshsync_node *node, const char *wanted, char name[MSY_WC_NAME_BYTES])
+{
+    meshsync_space *other = NULL;
+    msy_wc_space_stem(wanted, name);
+    const size_t len = strlen(name);
+    for (unsigned i = 2; meshsync_space_find(node, name, &other, NULL) == MESHSYNC_OK ||
+                         msy_data_set_is_path(node, name);
+         i++) {
+        (void)snprintf(name + len, MSY_WC_NAME_BYTES - len, "-%u", i);
+    }
 }

@@ -28,5 +28,8 @@ bool msy_wc_space_is_abandoned(meshsync_space *space);
 /* Leaves and erases a space that a refused clone has just joined. Returns false if it stays, as
  * after a ticket with a use limit, which would not admit the next attempt. */
 bool msy_wc_undo_join(meshsync_space *space);
+/* Derives a name that no space or path of the node has from a file name. */
+void msy_wc_space_name(meshsync_node *node, const char *wanted,
+                       char name[MESHSYNC_NAME_BYTES_MAX + 1]);
 
 #endif
