@@ -242,7 +242,7 @@ static void a_lost_commit_of_the_hub_does_not_prevent_an_erasure(void **state)
     site_bring(FOUNDER, HUB);
     /* The hub cannot know that no other member has that commit. */
     EVENTUALLY(site_erase(HUB, NULL, &error) == MESHSYNC_E_STATE &&
-               strstr(error.message, "content clean") != NULL);
+               strstr(error.message, "replaced contents") != NULL);
     hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
     API_OK(site_erase(HUB, NULL, &error));
     assert_int_equal(objects_count(), 0);
@@ -261,7 +261,7 @@ static void recover_a_file_without_a_key(void)
     hub_open();
     catch_up();
     EVENTUALLY(site_erase(HUB, NULL, &error) == MESHSYNC_E_STATE &&
-               strstr(error.message, "content clean") != NULL);
+               strstr(error.message, "replaced contents") != NULL);
     assert_true(hub_status()->erasure_pending && objects_count() == 1);
 }
 
@@ -374,7 +374,7 @@ static void an_erasure_reports_a_recovered_file_that_was_renamed(void **state)
     hub_open();
     catch_up();
     EVENTUALLY(hub_status()->erasure_pending && hub_status()->unreferenced_count == 1);
-    SAYS(MESHSYNC_E_STATE, "content clean", site_erase(HUB, NULL, &error));
+    SAYS(MESHSYNC_E_STATE, "replaced contents", site_erase(HUB, NULL, &error));
     hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
     API_OK(site_erase(HUB, NULL, &error));
     assert_int_equal(objects_count(), 0);
