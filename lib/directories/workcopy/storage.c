@@ -651,6 +651,8 @@ meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
     call->report->bytes += pruned.freed_bytes;
     status = status == MESHSYNC_OK ? storage_compact(call) : status;
     status = status == MESHSYNC_OK ? msy_spares_renew(call->storage.session, call->error) : status;
+    /* The visits of the compaction may have replaced packs for an erasure. */
+    status = status == MESHSYNC_OK ? msy_packs_refresh(call->storage.packs) : status;
     status = status == MESHSYNC_OK ? msy_wc_summary_renew(call, NULL, true) : status;
     if (status == MESHSYNC_OK && pruned.wait_ms > 0) {
         msy_wc_note(call,
