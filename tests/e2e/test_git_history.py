@@ -219,6 +219,52 @@ def exclusions(ada):
     ada.checks.equal(ada.git("status", "-s"), "?? d/new\n", "a branch that tracks them sees them")
 
 
+def moved_in(ada):
+    """What Git or DVC does to the path at an earlier commit is no edit."""
+    ada.write("p/README", "1")
+    ada.commit()
+    ada.git("branch", "before")
+    ada.git("checkout", "-b", "dvc")
+    ada.write("p/.dvc/config", "")
+    ada.commit()
+    ada.git("checkout", "main")
+    ada.make(ONE, D)
+    ada.commit()
+    ada.git("tag", "tracked")
+    ada.git("rm", "-r", "--cached", "d")
+    commit(ada, ONE)
+    commit(ada, {"new": b"n"})
+
+    def visit(name):
+        ada.git("checkout", name)
+        ada.git("checkout", "main")
+
+    visit("tracked")
+    refused(ada, "another commit")
+    ada.checks.equal(ada.run("push", cwd="p").code, 1, "a push of all paths is refused too")
+    git(ada, "status")
+    edit(ada, {"mine": b"m"})
+    visit("tracked")
+    ada.git("reflog", "delete", "HEAD@{6}")
+    ada.refuses("not pushed ('mine')", path=D)
+    ada.pulls(read_tree(ada.home / "p/twin"), "--merge", path=D)
+    remove(ada.home / D / "new")
+    visit("before")
+    ada.pulls({**ONE, "mine": b"m"}, path=D)
+    remove(ada.home / "p/twin/new")
+    commit(ada, {})
+    visit("dvc")
+    ada.checks.equal(push(ada)["created"], False, "files that equal the base may be pushed")
+    visit("dvc")
+    ada.add({"a": b"from DVC"}, D)
+    refused(ada, "another commit")
+    ada.refuses("not pushed ('a')", path=D)
+    ada.pulls(read_tree(ada.home / "p/twin"), "--force", path=D)
+    ada.must("git", "install", cwd="p")
+    visit("tracked")
+    ada.has(read_tree(ada.home / "p/twin"), "the hooks restore the files", D)
+
+
 def nested(ada):
     ada.push(ONE, path="p/sets/deep/d")
     ada.commit()
@@ -293,7 +339,7 @@ def planted_record(ada):
 
 def test(checks):
     for case in (branches, edits, replayed, criss_cross, conflicts, partial_merge, exclusions,
-                 nested, environment, jobs, planted_record):
+                 moved_in, nested, environment, jobs, planted_record):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("history") as place:
                 ada = User(checks, place, case.__name__)

@@ -10,6 +10,7 @@
 #include "workcopy/git_pins.h"
 #include "workcopy/remote.h"
 #include "workcopy/session.h"
+#include "workcopy/visits.h"
 
 enum { HOOKS_BACKLOG_BYTES_MAX = 1 << 26 }; /* The ids of three million versions. */
 
@@ -33,6 +34,11 @@ static meshsync_status hooks_find_lag(struct msy_wc_call *call, const void *argu
     } else if (pin == MESHSYNC_OK && (state->pulling.name[0] != '\0' ||
                                       strcmp(state->base.name, call->pin.version.name) != 0)) {
         *request->lag = MSY_WC_LAGS;
+    } else if (pin == MESHSYNC_OK) {
+        bool is_disturbed = false;
+        if (msy_wc_visits_check(call, &is_disturbed) != MESHSYNC_OK || is_disturbed) {
+            *request->lag = MSY_WC_LAGS;
+        }
     }
     return status;
 }

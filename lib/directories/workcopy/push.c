@@ -31,6 +31,7 @@
 #include "workcopy/revive.h"
 #include "workcopy/session.h"
 #include "workcopy/storage.h"
+#include "workcopy/visits.h"
 
 enum { PUSH_RIGHTS = MESHSYNC_ACTION_WRITE | MESHSYNC_ACTION_DELETE | MESHSYNC_ACTION_TAG };
 
@@ -334,6 +335,7 @@ static meshsync_status push_finish(struct msy_wc_push *push)
     }
     msy_wc_push_note_git(push);
     msy_wc_conflict_discard(call);
+    msy_wc_visits_forget(call);
     memset(&state->pushing, 0, sizeof state->pushing);
     status = push_save_record(call);
     msy_wc_listing_sweep(call);
@@ -501,9 +503,13 @@ static meshsync_status push_scan(struct msy_wc_push *push)
     struct msy_wc_call *call = push->call;
     struct msy_wc_edits *edits = &push->edits;
     struct msy_wc_entry entry;
-    bool has_files = false;
+    bool has_files = false, is_disturbed = false;
     edits->scan.guards_secrets = true;
-    edits->scan.defers_hashes = call->record.state.only[0] == '\0' && !push->lacks_pinned;
+    if (msy_wc_visits_check(call, &is_disturbed) != MESHSYNC_OK) {
+        return call->error->status;
+    }
+    edits->scan.defers_hashes =
+        call->record.state.only[0] == '\0' && !push->lacks_pinned && !is_disturbed;
     edits->scan.follows_no_links = !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_COPY_LINKS);
     meshsync_status status = msy_wc_listing_load(call, &call->record.state.base, &edits->base);
     if (edits->only[0] == '\0' && call->record.state.only[0] == '\0') {
@@ -515,6 +521,7 @@ static meshsync_status push_scan(struct msy_wc_push *push)
     }
     status = status == MESHSYNC_OK ? msy_wc_edits_find(call, edits) : status;
     status = status == MESHSYNC_OK && push->lacks_pinned ? msy_wc_push_adopt_pin(push) : status;
+    status = status == MESHSYNC_OK && is_disturbed ? msy_wc_visits_refuse(call, edits) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }

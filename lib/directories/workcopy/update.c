@@ -19,6 +19,7 @@
 #include "workcopy/session.h"
 #include "workcopy/storage.h"
 #include "workcopy/summary.h"
+#include "workcopy/visits.h"
 
 static bool update_is_live(const struct msy_wc_update *update)
 {
@@ -386,7 +387,7 @@ static meshsync_status update_find_ancestor(struct msy_wc_update *update,
     update->has_ancestor = true;
     status = ancestor[0] != '\0' ? update_read_side(update, ancestor, &update->ancestor) : status;
     /* Files of the base may have to be fetched, for which its saved listing is not enough. */
-    return status == MESHSYNC_OK && state->only[0] != '\0'
+    return status == MESHSYNC_OK && (state->only[0] != '\0' || update->is_disturbed)
                ? update_read_side(update, ours[0], &update->base)
                : status;
 }
@@ -418,7 +419,8 @@ static void update_follow_git(struct msy_wc_update *update, const struct msy_wc_
         update->carries = goal->conflict != NULL || !msy_wc_has_unfinished_push(call);
     } else {
         update->merges =
-            !update->forces && call->key.node == NULL && state->base.name[0] != '\0' &&
+            !update->forces && !update->is_disturbed && call->key.node == NULL &&
+            state->base.name[0] != '\0' &&
             (!update->resumes ||
              (strcmp(state->pulling.name, update->version.ref.name) == 0 &&
               memcmp(state->pulling.hash, update->version.ref.hash, MESHSYNC_DIGEST_BYTES) == 0));
@@ -590,6 +592,7 @@ static meshsync_status update_apply(struct msy_wc_update *update, const struct m
     if (status == MESHSYNC_OK) {
         (void)msy_fs_remove_tree(call->record.dir_fd, MSY_WC_STAGED); /* The next pull retries. */
         msy_wc_listing_sweep(call);
+        msy_wc_visits_forget(call);
     }
     return status;
 }
@@ -648,6 +651,8 @@ static meshsync_status update_run(struct msy_wc_update *update, const struct msy
     if (status == MESHSYNC_OK && goal->conflict != NULL) {
         status = update_merge_conflict(update, goal);
     }
+    status =
+        status == MESHSYNC_OK ? msy_wc_visits_check(update->call, &update->is_disturbed) : status;
     update_follow_git(update, goal);
     status = status == MESHSYNC_OK ? update_scan(update) : status;
     if (status == MESHSYNC_OK && msy_wc_has_flag(update->call, MESHSYNC_WORKCOPY_FETCH)) {
@@ -664,6 +669,10 @@ static meshsync_status update_run(struct msy_wc_update *update, const struct msy
         status = update_unname(update->call, listings[i], i == 0 ? &update->named : NULL);
     }
     status = status == MESHSYNC_OK ? msy_wc_plan(update) : status;
+    if (status == MESHSYNC_E_CONFLICT && update->is_disturbed && !update->merges) {
+        msy_wc_note(update->call, "these files may be those of another commit, which Git or DVC "
+                                  "has checked out since the last pull");
+    }
     status = status == MESHSYNC_OK ? update_apply(update, goal) : status;
     msy_wc_cache_save(&update->cache);
     if (status == MESHSYNC_OK && goal->is_last) {

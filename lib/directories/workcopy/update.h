@@ -71,6 +71,7 @@ struct msy_wc_update {
     bool carries;      /* A merge keeps only the edits since the base, as a checkout does. */
     bool is_unpushed;  /* `target` is the merge of a conflict, which no version has. */
     bool resumes;      /* An earlier pull was interrupted. */
+    bool is_disturbed; /* See msy_wc_visits_check(). */
     bool has_ancestor; /* A merge compares with `ancestor` instead of `base`. */
     bool is_base_kept; /* There is no base, or the node still has its tag. */
     bool stores_base;  /* This node is a keeper, so it should have the base's bytes. */

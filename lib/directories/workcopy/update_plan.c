@@ -223,6 +223,9 @@ static const struct msy_wc_entry *plan_ours(const struct plan *plan,
     if (at[PLAN_ERASED] != NULL || msy_wc_has_bytes(at[PLAN_LOCAL])) {
         return ancestor;
     }
+    if (update->is_disturbed && at[PLAN_BASE] != NULL) {
+        return at[PLAN_BASE];
+    }
     /* Like Git, restore a deleted file that has changed. */
     if (update->carries && update->call->place.is_in_git &&
         !msy_wc_entry_equal(at[PLAN_TARGET], ancestor)) {
@@ -416,7 +419,8 @@ meshsync_status msy_wc_plan(struct msy_wc_update *update)
     struct plan plan = {.update = update,
                         .join.listings = {&update->scan.files, &update->base, &update->target,
                                           &update->ancestor, &update->erased},
-                        .restores = is_empty || strcmp(base->name, update->version.ref.name) == 0};
+                        .restores = is_empty || update->is_disturbed ||
+                                    strcmp(base->name, update->version.ref.name) == 0};
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && msy_wc_join_next(&plan.join)) {
         status = update->merges ? plan_merge(&plan) : plan_replace(&plan);
