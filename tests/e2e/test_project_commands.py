@@ -172,6 +172,66 @@ def recovery(ada, _):
             heir.pulls(tree(path, 1), "--at", "v1", path=f"p/{path}")
 
 
+def names(ada, _):
+    """Without a pin, a path has the same names for a key, for a node and for a clone."""
+    paths = ("a/set", "b/set", "p")
+    for path in paths:
+        ada.push(tree(path, 2), path=f"p/{path}")
+    job = User(ada.checks, ada.place, "job")
+    key = job.env["MESHNODE_KEY"] = ada.must("share", "--read-key", "ci", cwd="p").out.strip()
+    for user, cwd in ((job, "."), (ada, "."), (ada, "p")):
+        for name, path in (*zip(PATHS + paths, PATHS + paths, strict=True), ("model", PATHS[1])):
+            says(user, f"{path} 2", "cat", f"{name}/a", cwd=cwd)
+        says(user, "images 1", "cat", "images/a", "--at", "v1", cwd=cwd)
+        says(user, "late", "ls", "data/model", cwd=cwd)
+        says(user, "is named 'b'", "cat", "b/images/a", cwd=cwd, code=1)
+        answer = user.run("cat", "set/a", cwd=cwd)
+        found = {user.must("cat", f"{name}/a", cwd=cwd).out
+                 for name in re.findall(r"'(p\.[^']+)'", answer.err)}
+        ada.checks.that(answer.code != 0 and found == {"a/set 2", "b/set 2"},
+                        "an ambiguous name is refused with names that work", answer)
+    says(job, "such as a/set", "clone", key, "set", cwd=".", code=2)
+    for name, path in (("x/b/set", "b/set"), ("model", "data/model")):
+        job.must("clone", key, name)
+        job.has(tree(path, 2), f"{name} selects {path}", name)
+
+
+def other_tasks(ada, _):
+    """Follows the table at the end of docs/guides/versions.md."""
+    ben = checkout(ada, "ben")
+    ben.must("clone", re.search(r"clone (\S+)", ada.must("share", cwd="p").out)[1], cwd="p")
+    ada.pulls(tree("images", 1), "--at", "v1", path="p/images")
+    ada.pulls(tree("images", 2), "--at", "main", "--offline", path="p/images")
+    ada.make({"a": b"edited"}, "p/images")
+    ada.pulls(tree("images", 2), "--force", path="p/images")
+
+    ben.add({"ben": b"1"}, "p/images")
+    ada.checks.that(ben.run("push", "images", cwd="p").code != 0, "a reader cannot push")
+    device = ben.must("id", cwd="p").out.split()[0]
+    ada.must("access", "grant", ".meshproject", device, "pusher", cwd="p")
+    ben.must("push", "images", cwd="p")
+    ada.pulls(tree("images", 2) | {"ben": b"1"}, "--at", "main", path="p/images")
+
+    ada.git("mv", "images.mesh", "pics.mesh")
+    (ada.home / "p/images").rename(ada.home / "p/pics")
+    ada.must("status", "pics", cwd="p")
+    ada.add({"new": b"1"}, "p/pics")
+    says(ada, "1 added", "push", "pics")
+    ada.commit()
+    ada.checks.equal(ada.git("ls-files", "pics*"), "pics.mesh\n", "Git ignores the new name")
+    says(ada, "images 1", "cat", "pics/a", "--at", "v1")
+
+    (ada.home / "p/pics.mesh").unlink()
+    for file in (".gitignore", ".git/info/exclude"):
+        ada.write(f"p/{file}", re.sub(r"(?m)^/pics/?\n", "", ada.text(f"p/{file}")))
+    for command in ("push", "pull", "status"):
+        ada.must(command, cwd="p")
+    ada.commit()
+    ada.checks.equal(ada.git("ls-files", "pics*").split(),
+                     [f"pics/{name}" for name in ("a", "ben", "big", "late", "new")],
+                     "Git has the files, and the pin stays deleted")
+
+
 def buckets(client):
     listing = ElementTree.fromstring(client.s3("/").body)
     return {name.text for name in listing.iterfind(".//{*}Name")}
@@ -247,7 +307,7 @@ def endpoints(ada, ids):
 
 
 def test(checks):
-    for case in (one_path, erasure, team, recovery, endpoints):
+    for case in (one_path, erasure, team, recovery, names, other_tasks, endpoints):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("project-commands") as place:
                 ada = User(checks, place, "ada")

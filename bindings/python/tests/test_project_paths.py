@@ -85,4 +85,6 @@ def test_urls_with_only_a_key(project, tmp_path, monkeypatch):
     fs = pytest.importorskip("fsspec").filesystem("meshsync", skip_instance_cache=True)
     assert fs.cat("model@v1/files/a") == b"data/model 1"
     monkeypatch.chdir(tmp_path)
-    assert fs.cat("p.images/files/a") == b"images 2"
+    assert fs.cat("p.images/files/a") == fs.cat("images/files/a") == b"images 2"
+    assert fs.cat("model@v1/files/a") == b"data/model 1"
+    assert not fs.exists("data/files/a")

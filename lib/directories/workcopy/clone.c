@@ -10,6 +10,7 @@
 #include "secure/ticket_format.h"
 #include "workcopy/all_pins.h"
 #include "workcopy/new_space.h"
+#include "workcopy/path_choice.h"
 #include "workcopy/project_file.h"
 #include "workcopy/pull.h"
 #include "workcopy/report.h"
@@ -306,53 +307,25 @@ static meshsync_status clone_join_project(struct clone *clone, const char *text,
     return status == MESHSYNC_OK ? msy_wc_pull_begin(call, &clone->manifest) : status;
 }
 
-/* Tells how well the destination names the project's path in call->collection. */
-static meshsync_status clone_rank_path(struct clone *clone, uint32_t *rank)
-{
-    struct msy_wc_call *call = clone->call;
-    const meshsync_status status = msy_wc_project_path(call, clone->path);
-    const char *slash = strrchr(clone->path, '/');
-    const size_t len = strlen(clone->path), whole = strlen(call->place.path);
-    const char *end = call->place.path + (len < whole ? whole - len : 0);
-    *rank = len < whole && end[-1] == '/' && strcmp(end, clone->path) == 0 ? 2 + (uint32_t)len
-            : strcmp(call->place.name, call->collection) == 0
-                ? 2
-                : slash != NULL && strcmp(call->place.name, slash + 1) == 0;
-    return status;
-}
-
 /* Without a pin, the destination's name selects a path of the project. */
 static meshsync_status clone_choose_path(struct clone *clone)
 {
     struct msy_wc_call *call = clone->call;
-    meshsync_collection_info info = {.size = sizeof info};
-    char example[MSY_WC_SHOWN_BYTES] = "";
-    uint32_t best = 0, count = 0, rank = 0;
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0;
-         status == MESHSYNC_OK &&
-         (status = meshsync_collection_at(call->space, i, &info, call->error)) == MESHSYNC_OK;
-         i++) {
-        if (!msy_wc_is_collection(info.name)) {
-            continue;
-        }
-        memcpy(call->collection, info.name, sizeof call->collection);
-        status = clone_rank_path(clone, &rank);
-        (void)msy_wc_show(clone->path, example);
-        count = rank > best ? 1 : count + (rank == best);
-        if (rank > best) {
-            best = rank;
-            memcpy(call->pin.collection, call->collection, sizeof call->collection);
-        }
+    struct msy_wc_path_choice choice = {.text = call->place.path, .at_end = true};
+    const meshsync_status status = msy_wc_path_choose(call, "", &choice);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    memcpy(call->collection, call->pin.collection, sizeof call->collection);
-    if (status != MESHSYNC_E_END || (best > 0 && count == 1)) {
-        return status != MESHSYNC_E_END ? status : msy_wc_manifest_read(call, &clone->manifest);
+    if (choice.len == 0 || choice.is_tied) {
+        return msy_fail(call->error, MESHSYNC_E_INVALID,
+                        "this is a project with several paths; clone it in its Git checkout "
+                        "without a path%s%s",
+                        choice.best.shown[0] != '\0' ? ", or name one of them, such as " : "",
+                        choice.best.shown);
     }
-    return msy_fail(call->error, MESHSYNC_E_INVALID,
-                    "this is a project with several paths; clone it in its Git checkout without a "
-                    "path%s%s",
-                    example[0] != '\0' ? ", or name one of them, such as " : "", example);
+    memcpy(call->pin.collection, choice.best.collection, sizeof call->collection);
+    memcpy(call->collection, choice.best.collection, sizeof call->collection);
+    return msy_wc_manifest_read(call, &clone->manifest);
 }
 
 static meshsync_status clone_work(struct clone *clone, const char *text)

@@ -22,10 +22,13 @@ struct meshsync_workcopy_reader {
     struct msy_link_walk walk;
 };
 
-/* ---- reader_locate.c. Both set call.pin, `has_pin` and `start`, and leave no lock. ---- */
+/* ---- reader_locate.c ---- */
 
+/* Both set call.pin, `has_pin` and `start`, and leave no lock. */
 meshsync_status msy_wc_reader_locate(meshsync_workcopy_reader *reader, const char *path);
 meshsync_status msy_wc_reader_locate_named(meshsync_workcopy_reader *reader, const char *name);
+/* If the name was that of a key's project, selects its path of the same name, if there is one. */
+meshsync_status msy_wc_reader_select_namesake(meshsync_workcopy_reader *reader);
 
 /* ---- reader_open.c ---- */
 

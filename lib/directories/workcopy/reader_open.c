@@ -154,6 +154,10 @@ static meshsync_status reader_read_log(meshsync_workcopy_reader *reader)
     struct msy_wc_manifest manifest;
     meshsync_status status = reader_sync(reader);
     status = status == MESHSYNC_OK ? msy_wc_manifest_read(call, &manifest) : status;
+    if (status == MESHSYNC_OK && manifest.is_project && call->collection[0] == '\0' &&
+        !reader->has_pin) {
+        status = msy_wc_reader_select_namesake(reader);
+    }
     status = status == MESHSYNC_OK ? msy_wc_manifest_need_path(call, &manifest) : status;
     status = status == MESHSYNC_OK ? reader_check_pin(reader) : status;
     if (status == MESHSYNC_OK && reader->has_pin && call->options.at != NULL) {
