@@ -13,7 +13,7 @@ import xml.etree.ElementTree as ElementTree
 from gateway_support import Gateway, error_of
 from http_support import Reply
 from sharers import first_line
-from support import Place, Shapes, main
+from support import Place, Shapes, main, until
 from working_copies import User, noise
 
 PATHS = ("images", "data/model")
@@ -232,6 +232,26 @@ def other_tasks(ada, _):
                      "Git has the files, and the pin stays deleted")
 
 
+def new_address(ada, _):
+    """Without a storage, one --peer serves all paths, and later pulls too."""
+    cy, ben = User(ada.checks, ada.place, "cy"), User(ada.checks, ada.place, "ben")
+    cy.git("init", "-b", "main", "p", cwd=".")
+    cy.must("project", "create", cwd="p")
+    for path in PATHS:
+        for number in (1, 2):
+            cy.push(tree(path, number), "--tag", f"v{number}", path=f"p/{path}")
+    cy.commit()
+    ben.git("clone", cy.home / "p", "p", cwd=".")
+    server, ticket = cy.serve(cwd="p")
+    ben.must("clone", ticket, cwd="p")
+    server.stop()
+    address = f"unix:{cy.home}/new"
+    cy.start("run", "--shares", "--listen", address, cwd="p")
+    until((cy.home / "new").exists, 60)
+    for path, words in zip(PATHS, (("--peer", address), ()), strict=True):
+        ben.pulls(tree(path, 1), "--at", "v1", *words, path=f"p/{path}")
+
+
 def buckets(client):
     listing = ElementTree.fromstring(client.s3("/").body)
     return {name.text for name in listing.iterfind(".//{*}Name")}
@@ -307,7 +327,7 @@ def endpoints(ada, ids):
 
 
 def test(checks):
-    for case in (one_path, erasure, team, recovery, names, other_tasks, endpoints):
+    for case in (one_path, erasure, team, recovery, names, other_tasks, new_address, endpoints):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("project-commands") as place:
                 ada = User(checks, place, "ada")
