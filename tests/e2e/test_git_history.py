@@ -98,6 +98,50 @@ def branches(ada):
     equal(latest(ada), version, "origin/HEAD overrides the recorded branch")
 
 
+def stale_checkouts(ada):
+    def clone(name, *words):
+        ada.git("clone", *words, (ada.home / "remote").as_uri(), name, cwd=".")
+        ada.must("pull", cwd=name)
+
+    def pushes(name, moves, what, *words):
+        before = latest(ada)
+        pushed = ada.must("push", f"{name}/d", "--json", *words).one()
+        ada.checks.equal((pushed["version"] != before, latest(ada), pushed["versions"][0]["main"]),
+                         (True, pushed["version"] if moves else before, moves), what)
+
+    commit(ada, ONE)
+    ada.git("clone", "--bare", "p", "remote", cwd=".")
+    ada.git("remote", "add", "origin", ada.home / "remote")
+    clone("slow")
+    clone("shallow", "--depth=1")
+    commit(ada, {"merged": b"1"})
+    ada.git("push", "origin", "main")
+    for name in ("slow", "shallow"):
+        pushes(name, False, f"a {name} checkout does not move main back")
+    ada.add({"late": b"1"}, "slow/d")
+    pushes("slow", False, "nor do its changes replace a merged one")
+    ada.git("commit", "-am", "late", cwd="slow")
+    pushes("slow", False, "nor does a repeat")
+    pushes("shallow", True, "--force does", "--force")
+    pushes("p", True, "a current checkout repairs that")
+
+    ada.git("revert", "--no-edit", "HEAD")
+    ada.git("push", "origin", "main")
+    clone("job")
+    pushes("job", True, "another checkout publishes a revert")
+    git(ada, "status")
+    for is_own in (True, False):
+        ada.add({"abandoned": b"1"}, "job/d")
+        pushes("job", True, "a change moves main")
+        if is_own:
+            ada.git("checkout", "d.mesh", cwd="job")
+            ada.must("pull", cwd="job")
+            pushes("job", True, "its author can take it back")
+    commit(ada, {"next": b"1"})
+    ada.git("push", "origin", "main")
+    pushes("p", True, "an abandoned push yields to one that the remote has accepted")
+
+
 def edits(ada):
     first = commit(ada, ONE)
     commit(ada, {"a": noise(2), "gone": b"1", "sub/c": b"2"})
@@ -339,7 +383,7 @@ def planted_record(ada):
 
 def test(checks):
     for case in (branches, edits, replayed, criss_cross, conflicts, partial_merge, exclusions,
-                 moved_in, nested, environment, jobs, planted_record):
+                 moved_in, nested, environment, jobs, planted_record, stale_checkouts):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("history") as place:
                 ada = User(checks, place, case.__name__)

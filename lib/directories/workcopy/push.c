@@ -650,6 +650,7 @@ static meshsync_status push_record(struct msy_wc_push *push)
     }
     status = status == MESHSYNC_OK ? msy_wc_push_publish(push) : status;
     call->report->created = status == MESHSYNC_OK;
+    msy_wc_push_remember_main(push);
     status = status == MESHSYNC_OK ? push_advance_base(call) : status;
     return status == MESHSYNC_OK ? msy_wc_version_get(call, ref->name, &push->base) : status;
 }
@@ -679,7 +680,10 @@ static meshsync_status push_record_if_changed(struct msy_wc_push *push)
                         memcmp(version->ref.hash, base->ref.hash, sizeof base->ref.hash) != 0 ||
                         (!version->is_detached && !push->follows_git &&
                          strcmp(base->ref.name, push->heads.main) != 0);
+    const char *ours[MSY_WC_MERGED_MAX + 1];
+    const size_t count = push_sources(&call->record.state, ours);
     meshsync_status status = push_check_tag(push, is_new, &adds_tag);
+    status = status == MESHSYNC_OK ? msy_wc_push_spare_main(push, ours, count, NULL) : status;
     status = status == MESHSYNC_OK ? msy_wc_push_record_branch(push) : status;
     if (status != MESHSYNC_OK || is_new) {
         return status == MESHSYNC_OK ? push_record(push) : status;

@@ -30,6 +30,7 @@ struct msy_wc_push {
     meshsync_error others;       /* Why another version is undelivered or unchecked, or OK. */
     struct msy_wc_branches branches;
     bool follows_git;  /* Concurrent changes meet in Git, and not among the heads. */
+    bool is_stale;     /* The checkout does not know of "main", which therefore stays. */
     bool lacks_pinned; /* The files did not come from the pinned version. */
     bool is_first;     /* The path has a space of its own, but had no pin. */
     bool adds_path;    /* It is new to a project, as far as this working copy knows. */
@@ -71,6 +72,12 @@ meshsync_status msy_wc_push_record_branch(struct msy_wc_push *push);
 /* Fills a zeroed struct. `answer` is a buffer for Git's output. */
 meshsync_status msy_wc_branches_find(struct msy_wc_call *call, struct msy_buf *answer,
                                      struct msy_wc_branches *is);
+/* Detaches the version if it could take a merged change away from "main". `ours` lists the base and
+ * the merged versions. `sent` is the commit that a remote is about to accept, or NULL. */
+meshsync_status msy_wc_push_spare_main(struct msy_wc_push *push, const char *const *ours,
+                                       size_t ours_count, const char *sent);
+/* Notes if this working copy has created the version as "main", and so may take it back. */
+void msy_wc_push_remember_main(struct msy_wc_push *push);
 /* Makes the base "main" and the only head, unless the push is detached. */
 meshsync_status msy_wc_push_move_main(struct msy_wc_push *push);
 /* Tells whether the files came from the pin. Returns E_CONFLICT if its conflict is not merged. */

@@ -12,7 +12,9 @@
 #define BRANCH_KEY "branch" /* One for all paths of a project. */
 #define BRANCH_LOCAL "refs/heads/"
 #define BRANCH_ORIGIN "refs/remotes/origin/"
-enum { BRANCH_ANSWER_BYTES_MAX = 65536 };
+#define MAIN_OWN_NAME "pushed" /* In .meshwork/NAME: the last version created here as "main". */
+#define MAIN_HISTORY_LIMIT "--max-count=1000"
+enum { BRANCH_ANSWER_BYTES_MAX = 65536, MAIN_HISTORY_BYTES_MAX = 1 << 25 };
 
 /* ---- The branch ---- */
 
@@ -161,6 +163,129 @@ meshsync_status msy_wc_push_move_main(struct msy_wc_push *push)
                : status;
 }
 
+/* ---- Stale checkouts ---- */
+
+/* What a checkout can know of the versions that were "main". Each buffer is a text with ids. */
+struct main_evidence {
+    struct msy_buf history;  /* The pin in the latest commits that changed it. */
+    struct msy_buf accepted; /* The pin that the team has, as of the last fetch. */
+    struct msy_buf own;
+};
+
+static bool main_is_in(const struct msy_buf *text, const char *id)
+{
+    return id[0] != '\0' && text->len > 0 && memmem(text->data, text->len, id, strlen(id)) != NULL;
+}
+
+/* What Git lacks, as in a shallow or partial clone, is no evidence, and no failure either. */
+static meshsync_status main_if_fatal(struct msy_wc_call *call, meshsync_status status)
+{
+    return status == MESHSYNC_E_NO_MEMORY ? msy_wc_no_memory(call) : msy_wc_tick(call);
+}
+
+static meshsync_status main_read_history(struct msy_wc_call *call, const char *commit,
+                                         struct msy_buf *out)
+{
+    const char *name = call->place.pin_name;
+    struct msy_buf input;
+    msy_buf_init(&input, call->alloc, MAIN_HISTORY_BYTES_MAX);
+    struct msy_git_command command = {.directory = call->place.parent,
+                                      .args = MSY_GIT_ARGS("--literal-pathspecs", "rev-list",
+                                                           MAIN_HISTORY_LIMIT, "--full-history",
+                                                           commit, "--", name)};
+    meshsync_status status = msy_git_run(&command, out, NULL);
+    for (size_t i = 0; status == MESHSYNC_OK && i < out->len; i++) {
+        if (out->data[i] == '\n') {
+            (void)msy_buf_append(&input, ":./", strlen(":./"));
+            (void)msy_buf_append(&input, name, strlen(name));
+        }
+        status = msy_buf_append_u8(&input, out->data[i]);
+    }
+    command.args = MSY_GIT_ARGS("cat-file", "--batch");
+    command.input = msy_buf_bytes(&input);
+    status = status == MESHSYNC_OK ? msy_git_run(&command, out, NULL) : status;
+    msy_buf_fini(&input);
+    return main_if_fatal(call, status);
+}
+
+static meshsync_status main_gather(struct msy_wc_push *push, const char *sent,
+                                   struct main_evidence *has)
+{
+    struct msy_wc_call *call = push->call;
+    const struct msy_wc_place *place = &call->place;
+    char origin[sizeof BRANCH_ORIGIN + MSY_WC_BRANCH_BYTES];
+    (void)snprintf(origin, sizeof origin, BRANCH_ORIGIN "%s", push->branches.main);
+    const char *commit = sent != NULL ? sent : "HEAD";
+    const bool has_origin =
+        sent == NULL &&
+        msy_git_ask(place->parent, MSY_GIT_ARGS("rev-parse", "-q", "--verify", origin),
+                    &has->accepted, NULL) == MESHSYNC_OK;
+    const meshsync_status status =
+        main_if_fatal(call, msy_git_read_file(place->parent, has_origin ? origin : commit,
+                                              place->pin_name, &has->accepted, NULL));
+    (void)msy_wc_read_file(call->record.dir_fd, MAIN_OWN_NAME, &has->own);
+    return status == MESHSYNC_OK ? main_read_history(call, commit, &has->history) : status;
+}
+
+/* Git has gone past `id`, or this working copy has abandoned it. If somebody else has, that shows
+ * only when the team accepts a later version. Otherwise `id` would stay "main" forever. */
+static bool main_is_outdated(struct msy_wc_push *push, const struct main_evidence *has,
+                             const char *id)
+{
+    return main_is_in(&has->history, id) ||
+           (main_is_in(&has->own, id) && !main_is_in(&has->accepted, id)) ||
+           (main_is_in(&has->accepted, push->base.ref.name) &&
+            msy_wc_version_get(push->call, id, &push->parent) == MESHSYNC_OK &&
+            push->parent.hlc < push->base.hlc);
+}
+
+meshsync_status msy_wc_push_spare_main(struct msy_wc_push *push, const char *const *ours,
+                                       size_t ours_count, const char *sent)
+{
+    struct msy_wc_call *call = push->call;
+    const struct msy_wc_heads *heads = &push->heads;
+    const struct msy_wc_branches *is = &push->branches;
+    char ancestor[MSY_WC_ID_BYTES];
+    meshsync_status status = MESHSYNC_OK;
+    if (!push->follows_git || push->version.is_detached || heads->count == 0 ||
+        msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE) ||
+        (is->recorded[0] != '\0' && strcmp(is->recorded, is->main) != 0)) {
+        return status; /* In the last case, "main" came from a former default branch. */
+    }
+    bool may_move = false;
+    for (uint32_t i = 0; status == MESHSYNC_OK && !may_move && i < heads->count; i++) {
+        const char *id = heads->count == 1 ? heads->main : heads->ids[i];
+        status = msy_wc_ancestor(call, ours, ours_count, id, ancestor);
+        may_move = strcmp(ancestor, id) == 0;
+    }
+    if (status != MESHSYNC_OK || may_move) {
+        return status;
+    }
+    struct main_evidence has;
+    msy_buf_init(&has.history, call->alloc, MAIN_HISTORY_BYTES_MAX);
+    msy_buf_init(&has.accepted, call->alloc, MSY_WC_PIN_BYTES_MAX + 1);
+    msy_buf_init(&has.own, call->alloc, MSY_WC_ID_BYTES);
+    status = main_gather(push, sent, &has);
+    for (uint32_t i = 0; status == MESHSYNC_OK && !may_move && i < heads->count; i++) {
+        may_move = main_is_outdated(push, &has, heads->count == 1 ? heads->main : heads->ids[i]);
+    }
+    msy_buf_fini(&has.history);
+    msy_buf_fini(&has.accepted);
+    msy_buf_fini(&has.own);
+    push->is_stale = push->version.is_detached = push->version.is_on_branch = !may_move;
+    return status;
+}
+
+void msy_wc_push_remember_main(struct msy_wc_push *push)
+{
+    /* Without the file, "main" only stays in more cases. */
+    if (push->call->report->created != 0 && push->call->place.is_in_git &&
+        !push->version.is_detached) {
+        (void)msy_wc_write_file(push->call->record.dir_fd, MAIN_OWN_NAME, MAIN_OWN_NAME ".new",
+                                msy_key_name(push->version.ref.name));
+    }
+}
+
 /* ---- The pin ---- */
 
 meshsync_status msy_wc_push_is_pulled(struct msy_wc_push *push, bool *is_pulled)
@@ -225,7 +350,12 @@ void msy_wc_push_note_git(struct msy_wc_push *push)
     const struct msy_wc_branches *is = &push->branches;
     char shown[MSY_WC_SHOWN_BYTES];
     struct msy_buf answer;
-    if (push->version.is_on_branch) {
+    if (push->is_stale) {
+        msy_wc_note(call,
+                    "main stays as it is, because this checkout's history of %s lacks that "
+                    "version; push again after 'git pull', or replace it with `force`",
+                    call->shown);
+    } else if (push->version.is_on_branch) {
         msy_wc_note(call, "main stays as it is; a push on %s%s moves it",
                     is->main[0] != '\0' ? "the branch " : "Git's default branch",
                     msy_wc_show(is->main, shown));
