@@ -3,6 +3,7 @@
 """A prune spares what Git pins, Git revisions name versions, and `git install` keeps existing
 hooks. test_git_twin.py checks the merges and the pulls. Arguments select cases."""
 
+import re
 import subprocess
 import sys
 
@@ -248,6 +249,35 @@ def undelivered(ada):
     pushes(f"{old} of d was pruned", "a pruned version stops the push")
 
 
+def main_follows(ada):
+    def publishes(tree, what, *words, code=0):
+        done = git(ada, "push", "origin", *words or ("main",))
+        ada.checks.that(done.returncode == code and "note:" not in done.stderr, what, done)
+        reader.must("pull", "d", "--at", "main")
+        reader.has(tree, what, "d")
+
+    add_remote(ada)
+    record(ada, "one", "--to", ada.home / "storage")
+    key = re.search(r"msk1\S+", ada.must("share", "p/d", "--read-key", "ci").out)[0]
+    reader = User(ada.checks, ada.place, "reader")
+    reader.env["MESHNODE_KEY"] = key
+    reader.write("d.mesh", ada.text("p/d.mesh"))
+    ada.must("git", "install", cwd="p")
+    ada.git("push", "origin", "main", "main:side")
+    ada.git("switch", "-c", "side")
+    record(ada, "two")
+    publishes({"a": b"one"}, "another branch leaves main alone", "side")
+    ada.git("switch", "main")
+    ada.git("merge", "side")
+    publishes({"a": b"two"}, "main follows a merge")
+    ada.git("revert", "--no-edit", "HEAD")
+    publishes({"a": b"one"}, "and a revert")
+    ada.git("switch", "side")
+    record(ada, "three")
+    publishes({"a": b"one"}, "but not a rejected push", "side:main", code=1)
+    ada.checks.equal(len(ada.must("log", "p/d", "--json").lines()), 3, "no version is created")
+
+
 def merged_by_peers(ada):
     """A clone that has none of the new bytes merges through the owner, or else keeps a conflict."""
     ben = User(ada.checks, ada.place, "ben")
@@ -297,7 +327,7 @@ def models(ada):
 
 def test(checks):
     for case in (pruned, revisions, differences, existing_hooks, shared_hooks, undelivered,
-                 merged_by_peers, models):
+                 main_follows, merged_by_peers, models):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("git-hooks") as place:
                 ada = User(checks, place, case.__name__)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells whether a checkout needs a pull, and whether a pin may leave this machine. */
+/* Tells whether a checkout needs a pull, and whether a pin may leave this machine. Lets "main"
+ * follow the pins that do. */
 #include "workcopy/git_hooks.h"
 
 #include <errno.h>
@@ -8,8 +9,11 @@
 
 #include "fs/fs.h"
 #include "workcopy/git_pins.h"
+#include "workcopy/key_push.h"
 #include "workcopy/remote.h"
+#include "workcopy/report.h"
 #include "workcopy/session.h"
+#include "workcopy/storage.h"
 #include "workcopy/visits.h"
 
 enum { HOOKS_BACKLOG_BYTES_MAX = 1 << 26 }; /* The ids of three million versions. */
@@ -18,6 +22,7 @@ struct hooks_request {
     const char *path;
     meshsync_bytes text;
     enum msy_wc_lag *lag;
+    const char *branch, *commit;
 };
 
 static meshsync_status hooks_find_lag(struct msy_wc_call *call, const void *arguments)
@@ -107,9 +112,10 @@ static meshsync_status hooks_check_version(struct msy_wc_call *call)
     return status;
 }
 
-static meshsync_status hooks_check(struct msy_wc_call *call, const void *arguments)
+/* Leaves call->space NULL for a text that is no concern of this machine. */
+static meshsync_status hooks_open(struct msy_wc_call *call, const struct hooks_request *request,
+                                  uint32_t access)
 {
-    const struct hooks_request *request = arguments;
     const char *slash = strrchr(request->path, '/');
     /* The path only selects the node and the record, and the checkout may have another branch. */
     meshsync_status status = msy_wc_open_path(call, request->path, false);
@@ -129,11 +135,16 @@ static meshsync_status hooks_check(struct msy_wc_call *call, const void *argumen
     }
     msy_error_clear(&call->pin_error);
     memcpy(call->collection, call->pin.collection, sizeof call->collection);
-    status = msy_wc_open_space(call, MSY_WC_WRITES | MSY_WC_OR_READS);
-    if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_E_REFUSED && call->space == NULL)) {
-        return MESHSYNC_OK;
-    }
-    return status == MESHSYNC_OK ? hooks_check_version(call) : status;
+    status = msy_wc_open_space(call, MSY_WC_WRITES | MSY_WC_OR_READS | access);
+    return call->space == NULL && (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_REFUSED)
+               ? MESHSYNC_OK
+               : status;
+}
+
+static meshsync_status hooks_check(struct msy_wc_call *call, const void *arguments)
+{
+    const meshsync_status status = hooks_open(call, arguments, 0);
+    return status == MESHSYNC_OK && call->space != NULL ? hooks_check_version(call) : status;
 }
 
 meshsync_status msy_wc_check_pullable(const char *path, meshsync_bytes text,
@@ -142,5 +153,78 @@ meshsync_status msy_wc_check_pullable(const char *path, meshsync_bytes text,
 {
     static const struct msy_wc_command command = {"check", 0, hooks_check};
     const struct hooks_request request = {.path = path, .text = text};
+    return msy_wc_run(&command, &request, options, NULL, error);
+}
+
+/* The version was delivered before. */
+static meshsync_status hooks_restock(void *user)
+{
+    (void)user;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status hooks_move_main(struct msy_wc_push *push, const char *commit)
+{
+    struct msy_wc_call *call = push->call;
+    const char *id = call->pin.version.name;
+    meshsync_status status = hooks_check_version(call);
+    status = status == MESHSYNC_OK ? msy_wc_version_get(call, id, &push->base) : status;
+    status = status == MESHSYNC_OK ? msy_wc_heads_get(call, &push->heads) : status;
+    if (status != MESHSYNC_OK || strcmp(push->heads.main, id) == 0) {
+        return status;
+    }
+    status = msy_wc_job_begin(call);
+    status = status == MESHSYNC_OK ? msy_wc_storage_check_latest(call) : status;
+    status = status == MESHSYNC_OK ? msy_wc_push_spare_main(push, &id, 1, commit) : status;
+    if (status == MESHSYNC_OK && push->is_stale) {
+        return msy_fail(call->error, MESHSYNC_E_CONFLICT,
+                        "the branch's history lacks that version");
+    }
+    status = status == MESHSYNC_OK ? msy_wc_push_record_branch(push) : status;
+    status = status == MESHSYNC_OK ? msy_wc_push_move_main(push) : status;
+    const struct msy_wc_delivery delivery = {.version = &push->base,
+                                             .files = &push->files,
+                                             .is_required = !msy_wc_is_keeper(call),
+                                             .has_backlog = msy_wc_has_backlog(call),
+                                             .restock = hooks_restock,
+                                             .others = &push->others};
+    return status == MESHSYNC_OK ? msy_wc_job_deliver(push, delivery) : status;
+}
+
+static meshsync_status hooks_follow(struct msy_wc_call *call, const void *arguments)
+{
+    const struct hooks_request *request = arguments;
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_status status = hooks_open(call, request, MSY_WC_PUSHES);
+    if (status == MESHSYNC_OK && call->space != NULL) {
+        status = meshsync_space_get_info(call->space, &info, call->error);
+    }
+    if (status != MESHSYNC_OK || (info.rights & MESHSYNC_ACTION_TAG) == 0) {
+        return status;
+    }
+    struct msy_wc_push *push = msy_new(call->alloc, sizeof *push);
+    struct msy_buf answer;
+    if (push == NULL) {
+        return msy_wc_no_memory(call);
+    }
+    push->call = call;
+    push->follows_git = true;
+    msy_buf_init(&answer, call->alloc, PATH_MAX);
+    status = msy_wc_branches_find(call, &answer, &push->branches);
+    msy_buf_fini(&answer);
+    if (status == MESHSYNC_OK && strcmp(push->branches.main, request->branch) == 0) {
+        status = hooks_move_main(push, request->commit);
+    }
+    msy_free(call->alloc, push, sizeof *push);
+    return status;
+}
+
+meshsync_status msy_wc_follow_branch(const char *path, meshsync_bytes text, const char *branch,
+                                     const char *commit, const meshsync_workcopy_options *options,
+                                     meshsync_error *error)
+{
+    static const struct msy_wc_command command = {"push", 0, hooks_follow};
+    const struct hooks_request request = {
+        .path = path, .text = text, .branch = branch, .commit = commit};
     return msy_wc_run(&command, &request, options, NULL, error);
 }

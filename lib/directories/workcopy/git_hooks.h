@@ -18,5 +18,10 @@ enum msy_wc_lag msy_wc_lag_get(const char *path);
 meshsync_status msy_wc_check_pullable(const char *path, meshsync_bytes text,
                                       const meshsync_workcopy_options *options,
                                       meshsync_error *error);
+/* Makes the version of that pin "main", if `branch` is the default one and this machine may push.
+ * A remote's branch is about to advance to `commit`. Returns E_CONFLICT if "main" must stay. */
+meshsync_status msy_wc_follow_branch(const char *path, meshsync_bytes text, const char *branch,
+                                     const char *commit, const meshsync_workcopy_options *options,
+                                     meshsync_error *error);
 
 #endif

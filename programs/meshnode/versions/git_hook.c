@@ -20,6 +20,7 @@
 enum { HOOK_BUFFERS = 4, HOOK_BYTES_MAX = 1 << 30 }; /* The list of ten million files. */
 enum { HOOK_START_FIELD = 20 }; /* Of /proc/PID/stat, after the program's name. */
 #define HOOK_FAILED_NAME "hook-failed"
+#define HOOK_BRANCH "refs/heads/"
 
 struct hook {
     struct cli_context *ctx;
@@ -158,8 +159,30 @@ static int hook_pull(struct hook *hook, const char *process)
 
 /* ---- Before a push ---- */
 
-/* `entry` is a line of ls-tree: "MODE blob ID\tPATH". */
-static int hook_check_entry(struct hook *hook, char *entry, const struct msy_buf *new_objects)
+/* A ref that Git is about to push. `known` is the remote's present value. */
+struct hook_ref {
+    const char *pushed, *name, *known;
+    const char *branch; /* Is set once all refs have passed the check. */
+};
+
+/* A "main" that lags is no reason to stop Git. */
+static void hook_follow_pin(struct hook *hook, const struct hook_ref *ref, const char *path,
+                            meshsync_bytes text)
+{
+    char spelled[sizeof hook->error.message + REMEDY_GROWTH_BYTES];
+    char shown[MSY_WC_SHOWN_BYTES];
+    if (hook_choose_node(hook, path) == CLI_EXIT_DONE &&
+        msy_wc_follow_branch(path, text, ref->branch, ref->pushed, &hook->options, &hook->error) !=
+            MESHSYNC_OK) {
+        io_errf(&hook->ctx->io, "note: main has not followed %s: %s\n", msy_wc_show(path, shown),
+                spell_remedies(hook->error.message, SPELLING_FLAGS, "", spelled, sizeof spelled));
+    }
+}
+
+/* `entry` is a line of ls-tree: "MODE blob ID\tPATH". `objects` lists the blobs that need a check,
+ * or those that "main" need not follow. */
+static int hook_visit_entry(struct hook *hook, const struct hook_ref *ref, char *entry,
+                            const struct msy_buf *objects)
 {
     struct msy_buf *text = &hook->buffers[3];
     char *id = strstr(entry, " blob "), *path = strchr(entry, '\t');
@@ -170,7 +193,8 @@ static int hook_check_entry(struct hook *hook, char *entry, const struct msy_buf
     }
     id += strlen(" blob ");
     *path++ = '\0';
-    if (strstr((const char *)new_objects->data, id) == NULL) {
+    const bool is_listed = objects->len > 0 && strstr((const char *)objects->data, id) != NULL;
+    if (is_listed == (ref->branch != NULL)) {
         return CLI_EXIT_DONE;
     }
     text->max = MSY_WC_PIN_BYTES_MAX + 1;
@@ -179,6 +203,10 @@ static int hook_check_entry(struct hook *hook, char *entry, const struct msy_buf
     if (status == MESHSYNC_E_LIMIT) {
         return CLI_EXIT_DONE; /* It is too long for a pin. */
     }
+    if (status == MESHSYNC_OK && ref->branch != NULL) {
+        hook_follow_pin(hook, ref, path, msy_buf_bytes(text));
+        return CLI_EXIT_DONE;
+    }
     const int code = hook_choose_node(hook, path);
     if (status == MESHSYNC_OK && code == CLI_EXIT_DONE) {
         status = msy_wc_check_pullable(path, msy_buf_bytes(text), &hook->options, &hook->error);
@@ -186,37 +214,75 @@ static int hook_check_entry(struct hook *hook, char *entry, const struct msy_buf
     return status == MESHSYNC_OK ? code : cli_error(hook->ctx, status, &hook->error);
 }
 
-/* Checks the pins of a commit that no remote has yet. `known` is the remote's present value. */
-static int hook_check_ref(struct hook *hook, const char *pushed, const char *known)
+static int hook_visit_tree(struct hook *hook, const struct hook_ref *ref,
+                           const struct msy_buf *objects)
 {
-    struct msy_buf *objects = &hook->buffers[1], *tree = &hook->buffers[2];
+    struct msy_buf *tree = &hook->buffers[2];
     int code = CLI_EXIT_DONE;
-    meshsync_status status =
-        msy_git_ask(".",
-                    MSY_GIT_ARGS("rev-list", "--objects", "--no-object-names", "--ignore-missing",
-                                 pushed, "--not", "--remotes", known, "--"),
-                    objects, &hook->error);
-    /* A new pin takes a commit, a tree and a blob. A deletion or a tagged blob has fewer. */
-    const char *second = status == MESHSYNC_OK ? strchr((const char *)objects->data, '\n') : NULL;
-    if (status == MESHSYNC_OK && (second == NULL || strchr(second + 1, '\n') == NULL)) {
-        return code;
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_git_ask(".", MSY_GIT_ARGS("ls-tree", "-r", "-z", pushed), tree, &hook->error);
-    }
+    const meshsync_status status =
+        msy_git_ask(".", MSY_GIT_ARGS("ls-tree", "-r", "-z", ref->pushed), tree, &hook->error);
     for (size_t at = 0; status == MESHSYNC_OK && at < tree->len;) {
         char *entry = (char *)tree->data + at;
         at += strlen(entry) + 1;
-        const int own = hook_check_entry(hook, entry, objects);
+        const int own = hook_visit_entry(hook, ref, entry, objects);
         code = code == CLI_EXIT_DONE ? own : code;
     }
     return status == MESHSYNC_OK ? code : cli_error(hook->ctx, status, &hook->error);
 }
 
+/* Checks the pins of a commit that no remote has yet. */
+static int hook_check_ref(struct hook *hook, struct hook_ref *ref)
+{
+    struct msy_buf *objects = &hook->buffers[1];
+    const meshsync_status status =
+        msy_git_ask(".",
+                    MSY_GIT_ARGS("rev-list", "--objects", "--no-object-names", "--ignore-missing",
+                                 ref->pushed, "--not", "--remotes", ref->known, "--"),
+                    objects, &hook->error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(hook->ctx, status, &hook->error);
+    }
+    /* A new pin takes a commit, a tree and a blob. A deletion or a tagged blob has fewer. */
+    const char *second = strchr((const char *)objects->data, '\n');
+    return second == NULL || strchr(second + 1, '\n') == NULL ? CLI_EXIT_DONE
+                                                              : hook_visit_tree(hook, ref, objects);
+}
+
+/* Offers the changed pins of a branch as "main". The remote may reject all but a fast-forward. */
+static int hook_follow_ref(struct hook *hook, struct hook_ref *ref)
+{
+    struct msy_buf *old = &hook->buffers[1];
+    if (strncmp(ref->name, HOOK_BRANCH, strlen(HOOK_BRANCH)) == 0 &&
+        msy_git_ask(".", MSY_GIT_ARGS("merge-base", "--is-ancestor", ref->known, ref->pushed), old,
+                    NULL) == MESHSYNC_OK &&
+        msy_git_ask(".", MSY_GIT_ARGS("ls-tree", "-r", ref->known), old, NULL) == MESHSYNC_OK) {
+        ref->branch = ref->name + strlen(HOOK_BRANCH);
+        (void)hook_visit_tree(hook, ref, old);
+    }
+    return CLI_EXIT_DONE;
+}
+
+/* `refs` has three terminated words for each ref. */
+static int hook_each_ref(struct hook *hook, const struct msy_buf *refs,
+                         int (*visit)(struct hook *hook, struct hook_ref *ref))
+{
+    int code = CLI_EXIT_DONE;
+    for (size_t at = 0; at < refs->len;) {
+        const char *words[3];
+        for (size_t i = 0; i < 3; i++) {
+            words[i] = (const char *)refs->data + at;
+            at += strlen(words[i]) + 1;
+        }
+        const int own = visit(hook, &(struct hook_ref){words[0], words[1], words[2], NULL});
+        code = code == CLI_EXIT_DONE ? own : code;
+    }
+    return code;
+}
+
 /* Each line of the input is "LOCAL-NAME ID REMOTE-REF ID". Only the first part can have spaces. */
 static int hook_check(struct hook *hook)
 {
-    int code = CLI_EXIT_DONE;
+    struct msy_buf *refs = &hook->buffers[0];
     char *line = NULL;
     size_t size = 0;
     while (getline(&line, &size, stdin) > 0) {
@@ -226,16 +292,20 @@ static int hook_check(struct hook *hook)
             *words[i]++ = '\0';
         }
         if (words[2] != NULL && words[0][0] != '-' && words[2][0] != '-') {
-            const int own = hook_check_ref(hook, words[2], words[0]);
-            code = code == CLI_EXIT_DONE ? own : code;
+            (void)msy_buf_append(refs, words[2],
+                                 (size_t)(words[0] - words[2]) + strlen(words[0]) + 1);
         }
     }
     free(line);
+    if (refs->failed != MESHSYNC_OK) {
+        return cli_fail(hook->ctx, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    const int code = hook_each_ref(hook, refs, hook_check_ref);
     if (code != CLI_EXIT_DONE && !hook->ctx->json) {
         io_err(&hook->ctx->io, "note: others could not pull what these commits pin; 'git push "
                                "--no-verify' sends them anyway\n");
     }
-    return code;
+    return code == CLI_EXIT_DONE ? hook_each_ref(hook, refs, hook_follow_ref) : code;
 }
 
 /* ---- Drivers ---- */
