@@ -309,6 +309,62 @@ def moved_in(ada):
     ada.has(read_tree(ada.home / "p/twin"), "the hooks restore the files", D)
 
 
+def unpinned(ada):
+    """A path goes and returns with its pin, like code."""
+    equal = ada.checks.equal
+    ada.write("p/README", "1")
+    ada.commit()
+    ada.git("branch", "before")
+    commit(ada, ONE, "--to", str(ada.home / "storage"))
+    key = re.search(r"msk1\S+", ada.must("share", D, "--read-key", "ci").out)[0]
+    job = User(ada.checks, ada.place, "job")
+    job.env |= {"MESHNODE_KEY": key}
+    job.git("clone", str(ada.home / "p"), "p", cwd=".")
+    job.pulls(ONE, path=D)
+    job.add({"stray": b"1"}, D)
+    job.git("checkout", "before")
+    equal([job.run("pull", *words, cwd="p").code for words in ((), (), ("--force",))], [1, 1, 0],
+          "a job fails while files stay")
+    equal((job.home / D).exists(), False, "a job's path is gone")
+
+    edits = {"sub/b": b"2", "mine": b"m"}
+    ada.add(edits, D)
+    remove(ada.home / D / "sub/c")
+    ada.git("checkout", "before")
+    ada.must("pull", cwd="p")
+    ada.has(edits, "only the edits stay", D)
+    equal(ada.git("status", "-s"), "?? d/\n", "Git shows them")
+    ada.git("checkout", "main")
+    refused(ada, "another commit")
+    tree = {"a": ONE["a"], **edits}
+    ada.pulls(tree, path=D)
+    commit(ada, {})
+
+    ada.must("git", "install", cwd="p")
+    ada.git("checkout", "before")
+    equal((ada.home / D).exists(), False, "the hooks remove the path")
+    ada.git("checkout", "main")
+    ada.has(tree, "the hooks restore it", D)
+    tree["offline"] = b"1"
+    ada.add(tree, D)
+    push(ada, "--offline")
+    ada.commit()
+    ada.git("checkout", "before")
+    ada.has(tree, "an undelivered version stays", D)
+    ada.git("checkout", "main")
+    push(ada)
+
+    ada.git("checkout", "-b", "untracked")
+    ada.git("rm", "d.mesh", ".gitignore")
+    ada.run("pull", cwd="p")
+    ada.git("commit", "-m", "Stop tracking the directory")
+    ada.git("checkout", "main")
+    ada.git("merge", "untracked")
+    ada.run("pull", cwd="p")
+    ada.has(tree, "the files stay where the user removed the pin", D)
+    equal(ada.git("status", "-s"), "?? d/\n", "Git shows the untracked directory")
+
+
 def nested(ada):
     ada.push(ONE, path="p/sets/deep/d")
     ada.commit()
@@ -383,7 +439,7 @@ def planted_record(ada):
 
 def test(checks):
     for case in (branches, edits, replayed, criss_cross, conflicts, partial_merge, exclusions,
-                 moved_in, nested, environment, jobs, planted_record, stale_checkouts):
+                 moved_in, unpinned, nested, environment, jobs, planted_record, stale_checkouts):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("history") as place:
                 ada = User(checks, place, case.__name__)

@@ -11,7 +11,10 @@
 #include "fs/fs.h"
 #include "fs/tree.h"
 #include "node/git_ignore.h"
+#include "workcopy/project.h"
+#include "workcopy/pull.h"
 #include "workcopy/report.h"
+#include "workcopy/unpinned.h"
 
 struct pins_request {
     struct msy_buf *paths;
@@ -156,6 +159,96 @@ meshsync_status msy_wc_run_each(const struct msy_wc_command *command, const stru
     return status;
 }
 
+static void pins_chain(meshsync_workcopy_report **first, meshsync_workcopy_report *more)
+{
+    meshsync_workcopy_report *last = *first;
+    while (last != NULL && last->next != NULL) {
+        memcpy(&last, &last->next, sizeof(void *)); /* It is constant only for callers. */
+    }
+    if (last != NULL) {
+        last->next = more;
+    } else {
+        *first = more;
+    }
+}
+
+struct pins_unpinned {
+    struct msy_buf paths;
+    char here[PATH_MAX], path[PATH_MAX];
+};
+
+static void pins_add_unpinned(void *user, const char *pin)
+{
+    struct pins_unpinned *search = user;
+    struct stat found;
+    (void)snprintf(search->path, PATH_MAX, "%.*s", (int)(strlen(pin) - strlen(MSY_WC_PIN_SUFFIX)),
+                   pin);
+    if (fstatat(AT_FDCWD, pin, &found, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT &&
+        fstatat(AT_FDCWD, search->path, &found, AT_SYMLINK_NOFOLLOW) == 0) {
+        pins_append_relative(&search->paths, search->here + 1, pin + 1);
+    }
+}
+
+meshsync_status msy_wc_run_unpinned(const meshsync_workcopy_options *options,
+                                    meshsync_workcopy_report **report, meshsync_error *error)
+{
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    struct pins_unpinned *search = msy_new(&alloc, sizeof *search);
+    if (search == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    msy_buf_init(&search->paths, &alloc, MSY_WC_PINS_BYTES_MAX);
+    if (getcwd(search->here, PATH_MAX) != NULL && msy_git_is_around(search->here)) {
+        msy_wc_project_each(&alloc, search->here, pins_add_unpinned, search);
+    }
+    const bool is_listed = search->paths.failed == MESHSYNC_OK;
+    meshsync_status status =
+        is_listed ? MESHSYNC_OK : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    for (size_t at = 0; is_listed && status != MESHSYNC_E_CANCELLED && at < search->paths.len;) {
+        const char *pin = (const char *)search->paths.data + at;
+        meshsync_workcopy_report *next = NULL;
+        const meshsync_status own = msy_wc_run(&msy_wc_unpinned_command, pin, options, &next,
+                                               status == MESHSYNC_OK ? error : NULL);
+        if (own == MESHSYNC_OK && next->notes_count == 0) {
+            meshsync_workcopy_report_free(next);
+        } else {
+            pins_chain(report, next);
+        }
+        status = status == MESHSYNC_OK ? own : status;
+        at += strlen(pin) + 1;
+    }
+    msy_buf_fini(&search->paths);
+    msy_free(&alloc, search, sizeof *search);
+    return status;
+}
+
+/* Ends a pull of all pins, whose result is `status`. It comes last, so that the path of a renamed
+ * pin can copy the files. */
+static meshsync_status pins_end_pull(meshsync_status status, bool has_pins,
+                                     const meshsync_workcopy_options *options,
+                                     meshsync_workcopy_report **first, meshsync_error *error)
+{
+    meshsync_workcopy_report *more = NULL;
+    meshsync_error problem = {0};
+    if (*first == NULL ||
+        (has_pins ? status == MESHSYNC_E_CANCELLED : status != MESHSYNC_E_NOT_FOUND) ||
+        (options != NULL && (options->flags & MESHSYNC_WORKCOPY_FETCH) != 0)) {
+        return status;
+    }
+    const meshsync_status own = msy_wc_run_unpinned(options, &more, &problem);
+    if (!has_pins && more != NULL) {
+        meshsync_workcopy_report_free(*first);
+        *first = NULL;
+        status = MESHSYNC_OK;
+    }
+    pins_chain(first, more);
+    if (status == MESHSYNC_OK && error != NULL) {
+        *error = problem;
+    }
+    return status == MESHSYNC_OK ? own : status;
+}
+
 meshsync_status msy_wc_run_all(const struct msy_wc_command *command, bool needs_files,
                                const meshsync_workcopy_options *options,
                                meshsync_workcopy_report **report, meshsync_error *error)
@@ -168,8 +261,11 @@ meshsync_status msy_wc_run_all(const struct msy_wc_command *command, bool needs_
     msy_buf_init(&paths, &alloc, MSY_WC_PINS_BYTES_MAX);
     const struct pins_request request = {&paths, needs_files};
     meshsync_status status = msy_wc_run(&select, &request, options, &first, error);
-    status =
-        status == MESHSYNC_OK ? msy_wc_run_each(command, &paths, options, &first, error) : status;
+    const bool has_pins = status == MESHSYNC_OK;
+    status = has_pins ? msy_wc_run_each(command, &paths, options, &first, error) : status;
+    if (command == &msy_wc_pull_command) {
+        status = pins_end_pull(status, has_pins, options, &first, error);
+    }
     msy_buf_fini(&paths);
     if (report != NULL) {
         *report = first;

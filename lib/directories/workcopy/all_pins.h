@@ -22,5 +22,9 @@ meshsync_status msy_wc_run_each(const struct msy_wc_command *command, const stru
 meshsync_status msy_wc_run_all(const struct msy_wc_command *command, bool needs_files,
                                const meshsync_workcopy_options *options,
                                meshsync_workcopy_report **report, meshsync_error *error);
+/* Runs msy_wc_unpinned_command for the Git work tree around the current directory, and appends the
+ * reports that say anything to *report, which may be NULL. */
+meshsync_status msy_wc_run_unpinned(const meshsync_workcopy_options *options,
+                                    meshsync_workcopy_report **report, meshsync_error *error);
 
 #endif

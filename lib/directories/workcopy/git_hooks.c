@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "fs/fs.h"
+#include "workcopy/all_pins.h"
 #include "workcopy/git_pins.h"
 #include "workcopy/key_push.h"
 #include "workcopy/remote.h"
@@ -41,7 +42,8 @@ static meshsync_status hooks_find_lag(struct msy_wc_call *call, const void *argu
         *request->lag = MSY_WC_LAGS;
     } else if (pin == MESHSYNC_OK) {
         bool is_disturbed = false;
-        if (msy_wc_visits_check(call, &is_disturbed) != MESHSYNC_OK || is_disturbed) {
+        if (msy_wc_visits_check(call, &is_disturbed) != MESHSYNC_OK || is_disturbed ||
+            msy_wc_visits_took_files(call) || msy_wc_visits_are_settled(call)) {
             *request->lag = MSY_WC_LAGS;
         }
     }
@@ -55,6 +57,12 @@ enum msy_wc_lag msy_wc_lag_get(const char *path)
     const struct hooks_request request = {.path = path, .lag = &lag};
     (void)msy_wc_run(&command, &request, NULL, NULL, NULL);
     return lag;
+}
+
+meshsync_status msy_wc_follow_removals(const meshsync_workcopy_options *options,
+                                       meshsync_workcopy_report **report, meshsync_error *error)
+{
+    return msy_wc_run_unpinned(options, report, error);
 }
 
 static meshsync_status hooks_check_backlog(void *user, const char *top, const char *parent)

@@ -13,6 +13,10 @@ enum msy_wc_lag {
 /* Compares the pin with the record. It reads neither the files nor the node. */
 enum msy_wc_lag msy_wc_lag_get(const char *path);
 
+/* Removes the paths whose pins Git has removed. *report must be NULL, and may stay so. */
+meshsync_status msy_wc_follow_removals(const meshsync_workcopy_options *options,
+                                       meshsync_workcopy_report **report, meshsync_error *error);
+
 /* Fails if others could not pull the pin `text` of `path`, because its version is undelivered,
  * pruned or unknown. It passes another kind of file, and data that this machine has no part in. */
 meshsync_status msy_wc_check_pullable(const char *path, meshsync_bytes text,

@@ -503,7 +503,7 @@ static meshsync_status push_scan(struct msy_wc_push *push)
     struct msy_wc_call *call = push->call;
     struct msy_wc_edits *edits = &push->edits;
     struct msy_wc_entry entry;
-    bool has_files = false, is_disturbed = false;
+    bool has_files = false, is_disturbed = msy_wc_visits_took_files(call);
     edits->scan.guards_secrets = true;
     if (msy_wc_visits_check(call, &is_disturbed) != MESHSYNC_OK) {
         return call->error->status;

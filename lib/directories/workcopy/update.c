@@ -387,7 +387,8 @@ static meshsync_status update_find_ancestor(struct msy_wc_update *update,
     update->has_ancestor = true;
     status = ancestor[0] != '\0' ? update_read_side(update, ancestor, &update->ancestor) : status;
     /* Files of the base may have to be fetched, for which its saved listing is not enough. */
-    return status == MESHSYNC_OK && (state->only[0] != '\0' || update->is_disturbed)
+    return status == MESHSYNC_OK &&
+                   (state->only[0] != '\0' || update->is_disturbed || update->was_removed)
                ? update_read_side(update, ours[0], &update->base)
                : status;
 }
@@ -641,6 +642,47 @@ static meshsync_status update_fetch(struct msy_wc_update *update, const struct m
     return status;
 }
 
+static meshsync_status update_read_visits(struct msy_wc_update *update)
+{
+    struct msy_wc_call *call = update->call;
+    update->was_removed = msy_wc_visits_took_files(call);
+    const meshsync_status status = msy_wc_visits_check(call, &update->is_disturbed);
+    return status == MESHSYNC_OK && update->was_removed
+               ? msy_wc_listing_read_file(call, MSY_WC_DELETED_NAME, &update->deleted)
+               : status;
+}
+
+/* Notes the removal first, so that no missing file is ever taken for a deleted one. */
+static meshsync_status update_remove(struct msy_wc_update *update)
+{
+    struct msy_wc_call *call = update->call;
+    update->merges = false;
+    update->forces = update->removal->forces;
+    update->version.ref = call->record.state.pulling;
+    update->was_removed = msy_wc_visits_took_files(call);
+    meshsync_status status = msy_wc_reuse_open(update);
+    status = status == MESHSYNC_OK ? update_read_base(update) : status;
+    status = status == MESHSYNC_OK ? update_scan(update) : status;
+    status = status == MESHSYNC_OK ? update_unname(call, &update->base, NULL) : status;
+    status = status == MESHSYNC_OK ? update_unname(call, &update->erased, NULL) : status;
+    status = status == MESHSYNC_OK ? update_unname(call, &update->scan.files, NULL) : status;
+    status = status == MESHSYNC_OK ? msy_wc_plan(update) : status;
+    if (status != MESHSYNC_OK || update->steps_count == 0) {
+        return status;
+    }
+    status = msy_wc_check_steps(update);
+    if (status == MESHSYNC_OK && !update->was_removed) {
+        status = msy_wc_listing_finish(call, &update->deleted);
+        status = status == MESHSYNC_OK
+                     ? msy_wc_listing_write_file(call, MSY_WC_DELETED_NAME, &update->deleted)
+                     : status;
+    }
+    status = status == MESHSYNC_OK ? msy_wc_stage(update) : status;
+    status = status == MESHSYNC_OK ? msy_wc_install(update) : status;
+    (void)unlinkat(call->place.parent_fd, call->place.name, AT_REMOVEDIR); /* If it is empty. */
+    return status;
+}
+
 static meshsync_status update_run(struct msy_wc_update *update, const struct msy_wc_goal *goal)
 {
     struct msy_wc_listing *listings[] = {&update->target, &update->base, &update->ancestor,
@@ -651,8 +693,7 @@ static meshsync_status update_run(struct msy_wc_update *update, const struct msy
     if (status == MESHSYNC_OK && goal->conflict != NULL) {
         status = update_merge_conflict(update, goal);
     }
-    status =
-        status == MESHSYNC_OK ? msy_wc_visits_check(update->call, &update->is_disturbed) : status;
+    status = status == MESHSYNC_OK ? update_read_visits(update) : status;
     update_follow_git(update, goal);
     status = status == MESHSYNC_OK ? update_scan(update) : status;
     if (status == MESHSYNC_OK && msy_wc_has_flag(update->call, MESHSYNC_WORKCOPY_FETCH)) {
@@ -664,7 +705,8 @@ static meshsync_status update_run(struct msy_wc_update *update, const struct msy
         return status;
     }
     status = update->merges ? update_prepare_merge(update, goal) : status;
-    update->merges = update->merges && (update->scan.files.count > 0 || update->has_ancestor);
+    update->merges = update->merges && (update->scan.files.count > 0 || update->has_ancestor ||
+                                        (update->deleted.count > 0 && !update->is_disturbed));
     for (size_t i = 0; status == MESHSYNC_OK && i < sizeof listings / sizeof listings[0]; i++) {
         status = update_unname(update->call, listings[i], i == 0 ? &update->named : NULL);
     }
@@ -698,7 +740,9 @@ meshsync_status msy_wc_update(struct msy_wc_call *call, const struct msy_wc_goal
     update->carries = goal->carries;
     update->resumes = call->record.state.pulling.name[0] != '\0';
     update->staged_fd = -1;
-    const meshsync_status status = update_run(update, goal);
+    update->removal = goal->removal;
+    const meshsync_status status =
+        goal->removal != NULL ? update_remove(update) : update_run(update, goal);
     msy_fs_close(update->staged_fd);
     msy_wc_reuse_close(update);
     msy_wc_plan_fini(update);
@@ -709,6 +753,7 @@ meshsync_status msy_wc_update(struct msy_wc_call *call, const struct msy_wc_goal
     msy_wc_listing_fini(&update->base);
     msy_wc_listing_fini(&update->ancestor);
     msy_wc_listing_fini(&update->erased);
+    msy_wc_listing_fini(&update->deleted);
     msy_free(call->alloc, update, sizeof *update);
     return status;
 }

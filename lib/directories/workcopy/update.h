@@ -16,7 +16,15 @@
 #define MSY_WC_COPY_NAME MSY_WC_WORK_NAME ".tmp"
 enum { MSY_WC_STAGED_NAME_BYTES = 34 };
 
+/* The removal of the unedited files of a path that has lost its pin. The base stays. */
+struct msy_wc_removal {
+    struct msy_wc_listing tracked; /* The paths of Git's own files, which stay. */
+    bool forces;                   /* The edited files go too. */
+    uint64_t kept;                 /* Result: the number of edited files that stay. */
+};
+
 struct msy_wc_goal {
+    struct msy_wc_removal *removal; /* Unless NULL, only `manifest` and `only` count besides. */
     const struct msy_wc_manifest *manifest;
     const struct msy_wc_heads *heads;
     struct msy_wc_summarized *summarized; /* Unless NULL, the target. The update takes its files. */
@@ -67,6 +75,9 @@ struct msy_wc_update {
     struct msy_wc_listing target, base, ancestor;
     struct msy_wc_listing erased; /* The files of `base` that have been erased since. */
     struct msy_wc_listing named;  /* If `target` is a single file, that file under its name. */
+    struct msy_wc_removal *removal;
+    struct msy_wc_listing deleted; /* See MSY_WC_DELETED_NAME. */
+    bool was_removed;              /* That file exists. */
     bool merges, forces, lacks_erased;
     bool carries;      /* A merge keeps only the edits since the base, as a checkout does. */
     bool is_unpushed;  /* `target` is the merge of a conflict, which no version has. */

@@ -211,6 +211,28 @@ static meshsync_status plan_replace(struct plan *plan)
     return plan_add(plan, wanted, is_edited || !update->is_base_kept);
 }
 
+static meshsync_status plan_remove(struct plan *plan)
+{
+    struct msy_wc_update *update = plan->update;
+    const struct msy_wc_entry *const *at = plan->join.at;
+    if (!update->was_removed && update->scan.files.count > 0 && plan_is_deleted(plan) &&
+        msy_wc_listing_add(update->call, &update->deleted, at[PLAN_BASE]) != MESHSYNC_OK) {
+        return update->call->error->status;
+    }
+    /* Without their patterns, a later pull would take the ignored files for added ones. */
+    if (msy_wc_listing_find(&update->removal->tracked, plan->join.path, NULL) ||
+        (update->scan.ignored.count > 0 &&
+         strcmp(msy_file_name(plan->join.path), MSY_WC_IGNORE_FILE) == 0)) {
+        return MESHSYNC_OK;
+    }
+    if (update->forces || plan_is_disposable(plan) ||
+        msy_wc_entry_equal(at[PLAN_LOCAL], at[PLAN_BASE])) {
+        return plan_add(plan, NULL, !update->is_base_kept);
+    }
+    update->removal->kept++;
+    return MESHSYNC_OK;
+}
+
 /* Returns our side of a merge, which may be a file of the base that was never fetched. */
 static const struct msy_wc_entry *plan_ours(const struct plan *plan,
                                             const struct msy_wc_entry *ancestor)
@@ -223,7 +245,9 @@ static const struct msy_wc_entry *plan_ours(const struct plan *plan,
     if (at[PLAN_ERASED] != NULL || msy_wc_has_bytes(at[PLAN_LOCAL])) {
         return ancestor;
     }
-    if (update->is_disturbed && at[PLAN_BASE] != NULL) {
+    if (at[PLAN_BASE] != NULL &&
+        (update->is_disturbed ||
+         (update->was_removed && !msy_wc_listing_find(&update->deleted, plan->join.path, NULL)))) {
         return at[PLAN_BASE];
     }
     /* Like Git, restore a deleted file that has changed. */
@@ -419,11 +443,13 @@ meshsync_status msy_wc_plan(struct msy_wc_update *update)
     struct plan plan = {.update = update,
                         .join.listings = {&update->scan.files, &update->base, &update->target,
                                           &update->ancestor, &update->erased},
-                        .restores = is_empty || update->is_disturbed ||
+                        .restores = is_empty || update->is_disturbed || update->was_removed ||
                                     strcmp(base->name, update->version.ref.name) == 0};
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && msy_wc_join_next(&plan.join)) {
-        status = update->merges ? plan_merge(&plan) : plan_replace(&plan);
+        status = update->removal != NULL ? plan_remove(&plan)
+                 : update->merges        ? plan_merge(&plan)
+                                         : plan_replace(&plan);
     }
     status = status == MESHSYNC_OK ? plan_refuse(&plan) : status;
     status = status == MESHSYNC_OK && update->own > 0 ? plan_check_shape(&plan) : status;

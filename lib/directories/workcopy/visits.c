@@ -9,21 +9,31 @@
 #include <unistd.h>
 
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "node/git_ignore.h"
 #include "node/git_run.h"
 
 #define VISITS_MARK_NAME "reflog"
+#define VISITS_SETTLED_NAME "unpinned"
 enum { VISITS_BYTES_MAX = 1 << 28 }; /* A million moves. */
 /* A mark has the length of the reflog and its last bytes, because 'git gc' rewrites that file. */
 enum { VISITS_TAIL_BYTES = 256, VISITS_MARK_BYTES = 8 + VISITS_TAIL_BYTES };
 /* The questions to Git about each move. */
-enum { VISITS_OLD_PATH, VISITS_NEW_PATH, VISITS_NEW_PIN, VISITS_NEW_DVC, VISITS_QUESTIONS };
+enum {
+    VISITS_OLD_PATH,
+    VISITS_NEW_PATH,
+    VISITS_OLD_PIN,
+    VISITS_NEW_PIN,
+    VISITS_NEW_DVC,
+    VISITS_QUESTIONS
+};
 
 struct visits {
     struct msy_wc_call *call;
     struct msy_buf log, questions, answers;
-    time_t since; /* Earlier lines of `log` do not count. */
-    bool is_disturbed;
+    time_t since;       /* Earlier lines of `log` do not count. */
+    bool wants_commits; /* Only plain commits count, instead of all other moves. */
+    bool is_disturbed, drops_pin, is_unknown;
 };
 
 static int visits_open_log(struct msy_wc_call *call, struct stat *log)
@@ -103,13 +113,16 @@ static void visits_add_move(struct visits *visits, char *line)
         return;
     }
     /* A commit changes no file, unless it concludes a merge or a cherry-pick. */
-    if (line != NULL && (strncmp(line, "commit:", strlen("commit:")) == 0 ||
+    const bool is_commit =
+        line != NULL && (strncmp(line, "commit:", strlen("commit:")) == 0 ||
                          strncmp(line, "commit (amend)", strlen("commit (amend)")) == 0 ||
-                         strncmp(line, "commit (initial)", strlen("commit (initial)")) == 0)) {
+                         strncmp(line, "commit (initial)", strlen("commit (initial)")) == 0);
+    if (is_commit != visits->wants_commits) {
         return;
     }
     visits_ask(visits, old, ":./", place->name);
     visits_ask(visits, new, ":./", place->name);
+    visits_ask(visits, old, ":./", place->pin_name);
     visits_ask(visits, new, ":./", place->pin_name);
     visits_ask(visits, new, ":", ".dvc");
 }
@@ -130,6 +143,7 @@ static void visits_judge(struct visits *visits)
                 return;
             }
         }
+        visits->drops_pin |= is[VISITS_OLD_PIN][0] != '\0' && is[VISITS_NEW_PIN][0] == '\0';
         /* Git does not show which paths DVC manages, so any path without its pin may be one. */
         visits->is_disturbed |= strcmp(is[VISITS_OLD_PATH], is[VISITS_NEW_PATH]) != 0 ||
                                 (is[VISITS_NEW_PIN][0] == '\0' && is[VISITS_NEW_DVC][0] != '\0');
@@ -159,7 +173,7 @@ static meshsync_status visits_run(struct visits *visits)
         if (msy_git_run(&command, &visits->answers, NULL) == MESHSYNC_OK) {
             visits_judge(visits);
         } else {
-            visits->is_disturbed = true;
+            visits->is_unknown = true;
         }
     }
     msy_buf_fini(&visits->log);
@@ -172,7 +186,7 @@ meshsync_status msy_wc_visits_check(struct msy_wc_call *call, bool *is_disturbed
 {
     struct visits visits = {.call = call};
     const meshsync_status status = visits_run(&visits);
-    *is_disturbed = visits.is_disturbed;
+    *is_disturbed |= visits.is_disturbed || visits.is_unknown;
     return status;
 }
 
@@ -191,11 +205,39 @@ meshsync_status msy_wc_visits_refuse(struct msy_wc_call *call, const struct msy_
                           call->shown);
 }
 
+bool msy_wc_visits_took_files(const struct msy_wc_call *call)
+{
+    return msy_fs_access(call->record.dir_fd, MSY_WC_DELETED_NAME, F_OK) == 0;
+}
+
+bool msy_wc_visits_took_pin(struct msy_wc_call *call)
+{
+    struct visits moves = {.call = call}, commits = {.call = call, .wants_commits = true};
+    return visits_run(&moves) == MESHSYNC_OK && moves.drops_pin &&
+           visits_run(&commits) == MESHSYNC_OK && !commits.drops_pin && !commits.is_unknown;
+}
+
+void msy_wc_visits_settle(struct msy_wc_call *call)
+{
+    msy_fs_close(openat(call->record.dir_fd, VISITS_SETTLED_NAME,
+                        O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
+}
+
+bool msy_wc_visits_are_settled(const struct msy_wc_call *call)
+{
+    return msy_fs_access(call->record.dir_fd, VISITS_SETTLED_NAME, F_OK) == 0;
+}
+
 /* The mark need not be durable, because an old or damaged one only causes doubt. */
 void msy_wc_visits_forget(struct msy_wc_call *call)
 {
     uint8_t mark[VISITS_MARK_BYTES];
     struct stat log;
+    if (!call->place.is_in_git) {
+        return;
+    }
+    (void)unlinkat(call->record.dir_fd, MSY_WC_DELETED_NAME, 0);
+    (void)unlinkat(call->record.dir_fd, VISITS_SETTLED_NAME, 0);
     const int log_fd = visits_open_log(call, &log);
     if (log_fd >= 0 && visits_make_mark(log_fd, (uint64_t)log.st_size, mark)) {
         (void)unlinkat(call->record.dir_fd, VISITS_MARK_NAME, 0);

@@ -22,6 +22,7 @@ enum { GIT_LINE_BYTES_MAX = 1024 };
 enum { GIT_BRANCHES_BYTES_MAX = 32 << 20 }; /* A line for each of about 100,000 branches. */
 
 #define GIT_HEADING "# The secret key and the data of a meshsync node.\n"
+#define GIT_PATH_HEADING "# Fetched by 'meshnode pull'.\n"
 #define GIT_HEX4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
 #define GIT_HEX12 GIT_HEX4 GIT_HEX4 GIT_HEX4
 #define GIT_ID GIT_HEX12 "????????????????????*"
@@ -439,11 +440,16 @@ void msy_git_hide_path(const char *directory, const char *name, bool is_new)
 {
     const meshsync_status tracked =
         git_is_around(directory) ? git_find_in_branches(directory, name) : MESHSYNC_E_NOT_FOUND;
-    git_hide_name(directory, name, "# Fetched by 'meshnode pull'.\n",
+    git_hide_name(directory, name, GIT_PATH_HEADING,
                   (is_new || tracked == MESHSYNC_OK ? GIT_IN_GITIGNORE : 0u) |
                       (tracked == MESHSYNC_OK            ? GIT_NOT_IN_EXCLUDE
                        : tracked == MESHSYNC_E_NOT_FOUND ? GIT_IN_EXCLUDE
                                                          : 0u));
+}
+
+void msy_git_show_path(const char *directory, const char *name)
+{
+    git_hide_name(directory, name, GIT_PATH_HEADING, GIT_NOT_IN_EXCLUDE);
 }
 
 void msy_git_hide_secret(const char *file)

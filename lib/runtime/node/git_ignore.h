@@ -27,6 +27,8 @@ bool msy_git_tracks_path(const char *directory, const char *name);
 /* Hides a path that has versions: in info/exclude unless a branch tracks it, and in that case or if
  * `is_new`, in a .gitignore to commit. */
 void msy_git_hide_path(const char *directory, const char *name, bool is_new);
+/* Takes such a path out of info/exclude again. */
+void msy_git_show_path(const char *directory, const char *name);
 /* Adds an existing file that holds a key, or a storage, to info/exclude. Follows links. */
 void msy_git_hide_secret(const char *file);
 

@@ -11,6 +11,7 @@
 #include "node/git_run.h"
 #include "reader/remedies.h"
 #include "secret/unlock.h"
+#include "versions/path_call.h"
 #include "versions/report.h"
 #include "versions/versions.h"
 #include "workcopy/git_hooks.h"
@@ -138,6 +139,16 @@ static int hook_pull_once(struct hook *hook, const char *process, char *pin)
     return code != CLI_EXIT_DONE ? hook_failure(hook, process, pin, code) : code;
 }
 
+static int hook_remove_unpinned(struct hook *hook)
+{
+    struct path_call call;
+    const int code = path_begin(&call, hook->ctx, NULL);
+    return code != CLI_EXIT_DONE
+               ? code
+               : path_end(&call, PATH_REPORT_PULL,
+                          msy_wc_follow_removals(&call.options, &call.report, &call.error));
+}
+
 /* `process` is the id of Git's process, or "". */
 static int hook_pull(struct hook *hook, const char *process)
 {
@@ -154,7 +165,8 @@ static int hook_pull(struct hook *hook, const char *process)
         }
         last = pin;
     }
-    return code;
+    const int own = hook_remove_unpinned(hook);
+    return code == CLI_EXIT_DONE ? own : code;
 }
 
 /* ---- Before a push ---- */

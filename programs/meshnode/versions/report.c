@@ -330,6 +330,10 @@ int path_report_print(struct cli_context *ctx, enum path_report_kind kind,
         } else if (strcmp(path_file_name(report->path), VERSIONS_PROJECT) == 0) {
             io_printf(&ctx->io, "joined the project '%s', which has no pins here yet\n",
                       report->space);
+        } else if (report->pinned[0] == '\0') {
+            char digits[32];
+            io_printf(&ctx->io, "%s has no pin any more: %s removed\n", report->path,
+                      group_digits(report->removed, digits));
         } else {
             report_summary(ctx, "is at", report);
         }
