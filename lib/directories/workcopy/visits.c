@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -36,14 +37,59 @@ struct visits {
     bool is_disturbed, drops_pin, is_unknown;
 };
 
+/* Turns Git's lines "NEW HEAD@{TIME}\tMESSAGE", newest first, into those of a reflog's file. */
+static void visits_rewrite_log(char *answer, size_t len, struct msy_buf *log)
+{
+    const char *old = NULL;
+    for (char *end = answer + len; end > answer;) {
+        *--end = '\0';
+        char *newline = memrchr(answer, '\n', (size_t)(end - answer));
+        char *line = end = newline != NULL ? newline + 1 : answer;
+        const char *new = strsep(&line, " "), *time = strsep(&line, "\t");
+        time = time != NULL ? strchr(time, '{') : NULL;
+        const char *const parts[] = {
+            old != NULL ? old : new,  " ", new, " <> ", time != NULL ? time + 1 : "0", "\t",
+            line != NULL ? line : "", "\n"};
+        for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+            (void)msy_buf_append(log, parts[i], strlen(parts[i]));
+        }
+        old = new;
+    }
+}
+
+/* A repository in the format reftable has no such file, so this makes one in memory. */
+static int visits_export_log(struct msy_wc_call *call)
+{
+    const struct msy_git_command command = {
+        .directory = call->place.parent,
+        .args = MSY_GIT_ARGS("log", "-g", "--date=unix", "--format=%H %gd%x09%gs", "HEAD", "--"),
+        .accepts_any_owner = true};
+    struct msy_buf answer, log;
+    int fd = -1;
+    msy_buf_init(&answer, call->alloc, VISITS_BYTES_MAX);
+    msy_buf_init(&log, call->alloc, VISITS_BYTES_MAX);
+    if (msy_git_run(&command, &answer, NULL) == MESHSYNC_OK) {
+        visits_rewrite_log((char *)answer.data, answer.len, &log);
+        fd = log.failed == MESHSYNC_OK ? memfd_create("reflog", MFD_CLOEXEC) : -1;
+    }
+    if (fd >= 0 && msy_fs_write(fd, msy_buf_bytes(&log)) != 0) {
+        msy_fs_close(fd);
+        fd = -1;
+    }
+    msy_buf_fini(&log);
+    msy_buf_fini(&answer);
+    return fd;
+}
+
 static int visits_open_log(struct msy_wc_call *call, struct stat *log)
 {
     char *below = NULL;
     memcpy(call->scratch, call->place.parent, sizeof call->place.parent);
     const int git_fd = call->place.is_in_git ? msy_git_find(call->scratch, &below) : -1;
-    const int fd = git_fd >= 0
-                       ? openat(git_fd, "logs/HEAD", O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)
-                       : -1;
+    const int fd = git_fd < 0 ? -1
+                   : msy_fs_access(git_fd, "reftable", F_OK) == 0
+                       ? visits_export_log(call)
+                       : openat(git_fd, "logs/HEAD", O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
     msy_fs_close(git_fd);
     if (fd >= 0 && fstat(fd, log) == 0 && S_ISREG(log->st_mode)) {
         return fd;
