@@ -94,11 +94,9 @@ def complaints(path: str, text: str) -> Iterator[tuple[int, str]]:
 # The library's messages must suit a caller in any language. These files are exempt: the table that
 # restates them, and a module whose results are shell commands by contract.
 SHELL_TEXTS = ("lib/tables/reader/remedies.c", "lib/ml/dependents/")
-# The commands that a file or module may name, because no function does their work. The
-# one for a bundle has a function, and has yet to be reworded.
+# The commands that a file or module may name, because no function does their work.
 ONLY_BY_COMMAND = {
     "lib/contents/files/": "erase|share",
-    "lib/data/log/history_gap.h": "bundle apply FILE --trust",
     "lib/directories/folder/": "repair",
     "lib/directories/sharer/": "share|folder",  # The advice is for the user of 'meshnode share'.
     "lib/foundation/base/internal_collections.c": "connector|survey",

@@ -71,7 +71,7 @@ struct msy_unproven {
 
 #define MSY_UNPROVEN_MESSAGE                                                                       \
     "values arrived as erased without their erasure: sync directly with another member, or "       \
-    "run 'meshnode bundle apply FILE --trust' with a full bundle of one"
+    "apply as trusted a full bundle of one"
 
 /* A malformed row covers the whole log, and belongs to no copy. */
 meshsync_status msy_unproven_read(struct msy_store_txn *txn,
