@@ -41,7 +41,7 @@ typedef enum meshsync_access_reason {
     MESHSYNC_ACCESS_CLOSED = 10,  /**< The device's ticket has not admitted it.
                                        meshsync_access.words gives the cause. */
     MESHSYNC_ACCESS_UNLABELLED = 11, /**< The device waits for the required label. Since 0.3. */
-    MESHSYNC_ACCESS_READ_KEY = 12    /**< The id is that of a valid read key. Since 0.5. */
+    MESHSYNC_ACCESS_READ_KEY = 12    /**< The id is a valid read or write key. Since 0.5. */
 } meshsync_access_reason;
 
 /** Size of the explanation in meshsync_access.words, including the terminating zero. */

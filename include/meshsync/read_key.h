@@ -39,7 +39,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_read_key_create(meshsyn
                                                                          meshsync_error *error);
 
 /**
- * Revoke all read keys with a name, and any device that the holder of one has admitted.
+ * Revoke all read keys and write keys with a name, and any device that the holder of one has
+ * admitted.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID    The name is invalid.

@@ -4640,7 +4640,7 @@ unsafe extern "C" {
     pub fn meshsync_queue_close(queue: *mut meshsync_queue);
     /// Create a read key. Like a ticket, it holds this node's addresses and the space's relay. The library does not store the key.
     pub fn meshsync_read_key_create(space: *mut meshsync_space, name: *const c_char, text: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
-    /// Revoke all read keys with a name, and any device that the holder of one has admitted.
+    /// Revoke all read keys and write keys with a name, and any device that the holder of one has admitted.
     pub fn meshsync_read_key_revoke(space: *mut meshsync_space, name: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Create a mailbox, and optionally its first ticket; see meshsync_mailbox_ticket().
     pub fn meshsync_mailbox_create(node: *mut meshsync_node, name: *const c_char, quota_bytes: u64, address: *const c_char, ticket: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
