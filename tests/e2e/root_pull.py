@@ -1,13 +1,20 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Push and pull survive a disk that really fills, work in a path that is a mount point, and notice
-edits on a file system that counts only seconds."""
+"""Push and pull survive a disk that really fills, work in a path that is a mount point, notice
+edits on a file system that counts only seconds, and record no half of a write."""
 
 import contextlib
+import ctypes
+import fcntl
+import mmap
 import os
+import platform
 import re
+import select
+import struct
 import subprocess
 import sys
+import threading
 
 from root_disk_full import fill
 from support import Place, main
@@ -81,11 +88,61 @@ def coarse_times(ada):
                 ada.pulls({"a": text}, "--force")
 
 
+USERFAULTFD = {"x86_64": 323, "aarch64": 282}
+UFFDIO_API, UFFDIO_REGISTER = 0xC018AA3F, 0xC020AA00
+
+
+@contextlib.contextmanager
+def half_a_write(path, data):
+    """Stops one write() of `data` and as many zeros halfway, at a page fault in its buffer."""
+    faults = ctypes.CDLL(None).syscall(USERFAULTFD[platform.machine()],
+                                       os.O_CLOEXEC | os.O_NONBLOCK)
+    with mmap.mmap(-1, 2 * len(data), mmap.MAP_PRIVATE) as buffer, open(path, "r+b", 0) as file:
+        start = ctypes.addressof(ctypes.c_char.from_buffer(buffer))
+        fcntl.ioctl(faults, UFFDIO_API, struct.pack("3Q", 0xAA, 0, 0))
+        fcntl.ioctl(faults, UFFDIO_REGISTER, struct.pack("4Q", start + len(data), len(data), 1, 0))
+        buffer.write(data)
+        writer = threading.Thread(target=file.write, args=(buffer,))
+        writer.start()
+        try:
+            assert select.select([faults], [], [], 60)[0], "the write stops"
+            yield
+        finally:
+            os.close(faults)
+            writer.join()
+
+
+def stalled_writer(ada):
+    """The file's times change before the write begins, and not again."""
+    half = 1 << 20
+    (ada.home / "memory").mkdir()
+    with mounted(ada.home / "memory"):
+        for path in "d", "memory/d":
+            ada.push({"a": noise(1, 2 * half)}, path=path)
+            with half_a_write(ada.home / path / "a", noise(2, half)):
+                push = ada.start("push", path).process
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    push.wait(2)  # Only a push that does not wait for the write can end.
+            ada.checks.equal(push.wait(60), 0, f"the push of {path}")
+            remove(ada.home / path)
+            ada.pulls({"a": noise(2, half) + bytes(half)}, path=path)
+
+
+def can_stall():
+    faults = ctypes.CDLL(None).syscall(USERFAULTFD.get(platform.machine(), -1), os.O_CLOEXEC)
+    if faults < 0:
+        print("skipped: a stalled write needs userfaultfd")
+        return False
+    os.close(faults)
+    return True
+
+
 def test(checks):
     has_loops = os.access("/dev/loop-control", os.W_OK)
     if not has_loops:
         print("skipped: coarse times need a loop device")
-    for case in (full_disk, mount_point, *[coarse_times] * has_loops):
+    for case in (full_disk, mount_point, *[coarse_times] * has_loops,
+                 *[stalled_writer] * can_stall()):
         with Place("pull") as place:
             case(User(checks, place, case.__name__))
 

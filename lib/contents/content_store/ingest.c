@@ -544,6 +544,16 @@ static void ingest_read(struct msy_cstore_writer *writer, int fd, uint64_t size,
     }
 }
 
+/* A write changes the file's times before its bytes, so both stamps can agree although it was half
+ * done. It holds the inode's lock, which reads ignore on most file systems, but this search does
+ * not. It finds no data past the end, and so leaves the file's offset alone. */
+static void ingest_await_write(int fd, uint64_t size)
+{
+    if (size > 0) {
+        (void)msy_fs_seek(fd, (off_t)size, SEEK_DATA);
+    }
+}
+
 static meshsync_status ingest_file(struct msy_cstore_writer *writer, int fd,
                                    const struct msy_cstore_progress *progress,
                                    struct msy_cstore_added *added)
@@ -562,6 +572,7 @@ static meshsync_status ingest_file(struct msy_cstore_writer *writer, int fd,
     if (writer->offset > 0 && writer->offset != size) { /* The caller has hashed other bytes. */
         return MESHSYNC_E_BUSY;
     }
+    ingest_await_write(fd, added->stamp.size);
     if (ingest_copies(writer) && size > MSY_CSTORE_PACKED_BYTES_MAX && ingest_reserve(writer, 0)) {
         writer->is_clone = writer->store->key == NULL && writer->input.key == NULL &&
                            msy_cs_reflink(fd, writer->file.fd);
