@@ -649,9 +649,12 @@ def wheel(make):
 
 
 def with_wheel(make, name):
+    """The tests of pins need git, and their PATH has only the environment's programs."""
+    folder = f"{BUILD}/venv-{name}/bin"
     return Job(f"wheel {name} install",
-               [f"{BUILD}/venv-{name}/bin/pip", "install", "-q", "--no-index", "--no-deps",
-                "--force-reinstall", "--find-links", f"{BUILD}/wheel", "pymeshsync"],
+               ["sh", "-c", 'ln -sf "$(command -v git)" "$0/git" && exec "$0/pip" "$@"', folder,
+                "install", "-q", "--no-index", "--no-deps", "--force-reinstall", "--find-links",
+                f"{BUILD}/wheel", "pymeshsync"],
                needs=[wheel(make), venv(make, name)])
 
 
