@@ -10,8 +10,7 @@ enum { SPAN_PREFIX_BYTES = 13, SPAN_KEY_BYTES = SPAN_PREFIX_BYTES + 4, SPAN_ROW_
 
 static meshsync_status origin_absent_is_ok(meshsync_status status)
 {
-    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
-                                                                                : status;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 /* ---- Runs ---- */
@@ -38,9 +37,8 @@ meshsync_status msy_origin_run_get(struct msy_store_txn *txn, uint32_t space,
     *run = (struct msy_origin_run){.last_hlc = 0};
     if (status == MESHSYNC_OK && row.len == RUN_ROW_BYTES) {
         *run = (struct msy_origin_run){msy_get_be64(row.data), msy_get_be64(row.data + 8),
-                                       msy_get_be32(row.data + 16), false};
+                                       msy_get_be32(row.data + 16)};
     }
-    run->is_damaged = status == MESHSYNC_E_STORE_CORRUPT;
     return origin_absent_is_ok(status);
 }
 
@@ -102,7 +100,7 @@ static meshsync_status origin_span_from(struct msy_store_txn *txn, uint32_t spac
         *span = (struct origin_span){is_whole ? msy_get_be32(row.data) : index,
                                      msy_get_be32(key.data + SPAN_PREFIX_BYTES),
                                      is_whole ? msy_get_be64(row.data + 4) : MSY_ORIGIN_NEVER};
-        status = origin_absent_is_ok(status);
+        status = status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
     } else if (status == MESHSYNC_OK) {
         status = MESHSYNC_E_END;
     }

@@ -17,7 +17,6 @@ struct msy_origin_run {
     uint64_t first_hlc;
     uint64_t last_hlc; /* MSY_RUN_OPEN until a TTL arrives. 0 if there is no run. */
     uint32_t queued;   /* The copy of the space whose changes were queued, or 0 before a TTL. */
-    bool is_damaged;   /* True if the row could not be read. It then reads as no run. */
 };
 
 meshsync_status msy_origin_run_get(struct msy_store_txn *txn, uint32_t space,
@@ -51,7 +50,7 @@ struct msy_origin_change {
     uint64_t hlc; /* MSY_ORIGIN_NEVER unless this store committed it. */
 };
 
-/* Gets the origin of op `index` of the change at `lsn`. Damage yields MSY_ORIGIN_NEVER. */
+/* Gets the origin of op `index` of the change at `lsn`. */
 meshsync_status msy_origin_of(struct msy_store_txn *txn, uint32_t space,
                               struct msy_origin_change *cache, uint64_t lsn, uint32_t index,
                               uint64_t *origin);

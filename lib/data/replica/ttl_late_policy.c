@@ -40,7 +40,7 @@ static meshsync_status untimed_join_run(struct msy_commit *at, uint64_t origin)
     struct msy_origin_run run;
     uint64_t ttl_ms = 0;
     meshsync_status status = msy_origin_run_get(replica->txn, space, at->name, &run);
-    at->origins.has_run |= run.last_hlc != 0 || run.is_damaged;
+    at->origins.has_run |= run.last_hlc != 0;
     if (status != MESHSYNC_OK || origin == MSY_ORIGIN_NEVER || run.last_hlc == MSY_RUN_OPEN) {
         return status;
     }
