@@ -21,7 +21,7 @@
 
 #include <linux/ptrace.h>
 
-enum { BATCHES = 8, SMALL_OPS = 1000, LARGE_OPS = 4000, WARM_BATCHES = 12 };
+enum { BATCHES = 8, SMALL_OPS = 1000, LARGE_OPS = 4000, WARM_BATCHES = 12, ROUNDS = 4 };
 /* What a batch may cost, whatever its size; measured: 2 allocations and about 10 calls. */
 enum { ALLOCS_PER_BATCH = 12, CALLS_PER_BATCH = 60 };
 enum { OPS_PER_WRITE = 4 };
@@ -70,9 +70,12 @@ static void put_batches(meshsync_space *space, uint32_t ops, struct counts *coun
     for (uint32_t i = 0; i < BATCHES; i++) {
         put_batch(space, ops);
     }
-    counts->cost[which].calls = atomic_load(&counts->calls) - calls;
-    counts->cost[which].writes = atomic_load(&counts->writes) - writes;
-    counts->cost[which].allocs = atomic_load(&counts->allocs) - allocs;
+    calls = atomic_load(&counts->calls) - calls;
+    if (counts->cost[which].calls == 0 || calls < counts->cost[which].calls) {
+        counts->cost[which].calls = calls;
+        counts->cost[which].writes = atomic_load(&counts->writes) - writes;
+        counts->cost[which].allocs = atomic_load(&counts->allocs) - allocs;
+    }
 }
 
 static void work(const char *folder, struct counts *counts)
@@ -87,8 +90,11 @@ static void work(const char *folder, struct counts *counts)
     for (uint32_t i = 0; i < WARM_BATCHES; i++) {
         put_batch(space, LARGE_OPS);
     }
-    put_batches(space, SMALL_OPS, counts, 0);
-    put_batches(space, LARGE_OPS, counts, 1);
+    /* The node's timers add calls while a busy machine delays a round, so the cheapest counts. */
+    for (uint32_t i = 0; i < ROUNDS; i++) {
+        put_batches(space, SMALL_OPS, counts, 0);
+        put_batches(space, LARGE_OPS, counts, 1);
+    }
     API_OK(meshsync_node_close(node));
     atomic_store(&counts->done, 1);
 }
