@@ -727,14 +727,24 @@ static struct shown look(uint32_t node, uint32_t key, bool settled)
     return shown;
 }
 
+/* A snapshot that is installed between the read and the commit makes the write fail whole. */
+static bool replaces(const struct shown *seen, meshsync_status committed)
+{
+    if (committed == MESHSYNC_E_CONFLICT && strstr(error.message, "installed a snapshot") != NULL) {
+        return false;
+    }
+    MUST(committed);
+    for (uint32_t i = 0; i < seen->count; i++) {
+        puts_made[seen->values[i]].replaced = true;
+    }
+    return true;
+}
+
 static void write_at(uint32_t node)
 {
     static const uint64_t spans[] = {0, 1, SECOND_MS, 20 * SECOND_MS, 2 * MINUTE_MS, DAY_MS};
     const uint32_t key = draw(KEYS);
     const struct shown seen = look(node, key, false);
-    for (uint32_t i = 0; i < seen.count; i++) {
-        puts_made[seen.values[i]].replaced = true;
-    }
     /* What arrives while the commit takes its time was not seen, and must stay. */
     const meshsync_condition as_seen = {.context = {seen.context, seen.context_len},
                                         .kind = MESHSYNC_WITH_CONTEXT};
@@ -743,7 +753,7 @@ static void write_at(uint32_t node)
         meshsync_txn *txn = NULL;
         MUST(meshsync_txn_begin(space_at(node), &txn, &error));
         MUST(meshsync_txn_delete(txn, "r", &(meshsync_path){&part, 1}, &as_seen, &error));
-        MUST(meshsync_txn_commit(txn, NULL, NULL, &error));
+        (void)replaces(&seen, meshsync_txn_commit(txn, NULL, NULL, &error));
         return;
     }
     const uint64_t ttl_ms = spans[draw(sizeof spans / sizeof spans[0])];
@@ -752,7 +762,9 @@ static void write_at(uint32_t node)
     puts_made[puts_count].due_ms = ttl_ms == 0 ? 0 : now_ms() + ttl_ms;
     puts_made[puts_count].replaced = false;
     puts_made[puts_count].node = node;
-    MUST(put_if(node, key_name(key), puts_count, ttl_ms, &as_seen));
+    if (!replaces(&seen, put_if(node, key_name(key), puts_count, ttl_ms, &as_seen))) {
+        puts_count -= 1;
+    }
 }
 
 static void step(void)
