@@ -3,14 +3,14 @@
  * The module header of lib/contents/patch, which stores a content as its difference from another
  * (docs/internals/patches.md).
  *
- * A *patch* yields its *target* from a *base*. It consists of blocks that are decoded independently,
+ * A *patch* yields its *target* from a *base*. Its blocks are decoded independently of each other,
  * so a range of the target costs only the blocks that cover it. A patch without a base is a
  * compressed *whole copy*. A *chain* is a series of patches, each on the target of the one before.
  *
  * Invariants:
  * 1. The writer decodes each block before it gives it out.
  * 2. The bytes of a patch do not depend on the number of threads.
- * 3. Any bytes can be opened and read safely, with bounded memory and work. Only the target's hashes
+ * 3. Any bytes can be opened and read safely, with bounded memory and work. Only the hashes
  *    show that the result is right: msy_patch_apply() checks them, and msy_patch_read() does not.
  * 4. A patch reveals parts of its base, so erasing either content must delete it.
  */
@@ -127,7 +127,7 @@ struct msy_patch_job {
     struct msy_content_root base_root;   /* Zeroed for a whole copy. */
     /* Borrowed until the writer is freed, like the arrays below. */
     const struct msy_patch_chain *target;
-    const struct msy_patch_chain *base; /* NULL if the base's bytes are not at hand. */
+    const struct msy_patch_chain *base; /* NULL if the base's bytes are not available. */
     /* Without `base`: the identical chunks, in the order of the target and without overlaps. */
     const struct msy_patch_match *matches;
     size_t matches_count;

@@ -239,6 +239,13 @@ meshsync_bytes msy_codec_encode(struct msy_codec *codec, struct msy_codec_choice
     return codec_apply(codec, choice, piece, coding);
 }
 
+meshsync_bytes msy_codec_encode_as(struct msy_codec *codec, meshsync_bytes plain,
+                                   struct msy_coding *coding)
+{
+    const struct msy_codec_choice choice = {.kind = coding->kind, .word_bytes = coding->width};
+    return codec_apply(codec, &choice, &(struct msy_codec_piece){.plain = plain}, coding);
+}
+
 static bool codec_expand(struct msy_codec *codec, meshsync_bytes stored, bool packed,
                          uint8_t *plain, size_t len)
 {

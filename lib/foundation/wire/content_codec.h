@@ -39,6 +39,9 @@ void msy_codec_free(struct msy_codec *codec);
  * call, and as long as piece->plain. */
 meshsync_bytes msy_codec_encode(struct msy_codec *codec, struct msy_codec_choice *choice,
                                 const struct msy_codec_piece *piece, struct msy_coding *coding);
+/* The same without a base and without trials. `coding` becomes RAW if it saves nothing. */
+meshsync_bytes msy_codec_encode_as(struct msy_codec *codec, meshsync_bytes plain,
+                                   struct msy_coding *coding);
 /* Decodes untrusted input into exactly `len` bytes, or returns false. `base` has `len` bytes for
  * MSY_CODEC_DELTA, must not overlap `plain`, and may otherwise be NULL. */
 bool msy_codec_decode(struct msy_codec *codec, struct msy_coding coding, meshsync_bytes encoded,
