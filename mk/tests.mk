@@ -173,6 +173,7 @@ TESTS := \
     tests/unit/base/test_report.c \
     tests/unit/clock/test_clock.c \
     tests/unit/clock/test_sketch.c \
+    tests/unit/patch/test_patch.c \
     tests/unit/content/test_codec.c \
     tests/unit/content/test_hash_tree.c \
     tests/unit/content_store/test_content_store.c \

@@ -6,6 +6,7 @@ enum {
     CODER_SAMPLE_BYTES = 8192,
     /* Sparse differences need a longer sample than zstd, to spread the cost of their tables. */
     CODER_SOURCE_SAMPLE_BYTES = 32768,
+    CODER_SETTLED_RATIO = 10,
     CODER_PIECE_BYTES = MSY_CODEC_PLAIN_BYTES_MAX,
     CODER_PIECE_HEAD_BYTES_MAX = 2 + 3
 };
@@ -110,10 +111,9 @@ static size_t coder_run(struct msy_coder *coder, struct coder_choice choice, mes
 
 /* Returns the share of the bytes that a codec leaves of a sample from the middle. */
 static double coder_sample(struct msy_coder *coder, struct coder_choice choice, meshsync_bytes rest,
-                           const uint8_t *source)
+                           const uint8_t *source, size_t sample_bytes)
 {
-    const size_t len =
-        coder_min(rest.len, choice.uses_source ? CODER_SOURCE_SAMPLE_BYTES : CODER_SAMPLE_BYTES);
+    const size_t len = coder_min(rest.len, sample_bytes);
     const size_t at = (rest.len - len) / 16 * 8; /* It keeps the alignment of words. */
     return (double)coder_run(coder, choice, msy_bytes(rest.data + at, len), source + at) /
            (double)len;
@@ -122,19 +122,23 @@ static double coder_sample(struct msy_coder *coder, struct coder_choice choice, 
 static struct coder_choice coder_choose(struct msy_coder *coder, meshsync_bytes rest,
                                         const uint8_t *source, bool has_source)
 {
-    const struct coder_choice choices[] = {{MSY_PATCH_ZSTD, 0, has_source},
-                                           {MSY_PATCH_PLANES, 2, false},
-                                           {MSY_PATCH_PLANES, 4, false},
-                                           {MSY_PATCH_PLANES, 8, false},
-                                           {MSY_PATCH_DIFFERENCES, 0, true}};
+    static const struct coder_choice choices[] = {
+        {MSY_PATCH_DIFFERENCES, 0, true}, {MSY_PATCH_ZSTD, 0, true},
+        {MSY_PATCH_ZSTD, 0, false},       {MSY_PATCH_PLANES, 2, false},
+        {MSY_PATCH_PLANES, 4, false},     {MSY_PATCH_PLANES, 8, false}};
+    const size_t sample_bytes = has_source ? CODER_SOURCE_SAMPLE_BYTES : CODER_SAMPLE_BYTES;
     /* If nothing shrinks the sample, zstd still finds what the other parts of the block offer. */
-    struct coder_choice best = choices[0];
+    struct coder_choice best = {MSY_PATCH_ZSTD, 0, has_source};
     double best_share = 1;
     for (size_t i = 0; i < sizeof choices / sizeof *choices; i++) {
-        if (choices[i].uses_source && !has_source) {
+        /* The other trials would take longer than encoding the block, and could gain little. */
+        const bool is_settled = rest.len > sample_bytes && best_share < 1.0 / CODER_SETTLED_RATIO;
+        if (is_settled || (choices[i].uses_source && !has_source)) {
             continue;
         }
-        const double share = coder_sample(coder, choices[i], rest, source);
+        /* A source makes readers fetch more of the base, so it must earn its place. */
+        const double share = coder_sample(coder, choices[i], rest, source, sample_bytes) *
+                             (choices[i].uses_source ? 1.05 : 1);
         if (share < best_share) {
             best = choices[i];
             best_share = share;
