@@ -481,6 +481,10 @@ void cli_warn_end(struct cli_context *ctx, int code);
 /* The parse functions return false if the text is malformed or out of range. */
 bool parse_i64(const char *text, int64_t *number);
 bool parse_u64(const char *text, uint64_t max, uint64_t *number);
+/* Takes yes, true, on and 1, and their opposites, in any case. */
+bool parse_boolean(const char *text, bool *value);
+/* Returns true for the words that lift a limit or an expiry: off, none and never. */
+bool parse_is_unlimited(const char *text);
 /* Formats a duration in the largest unit that represents it exactly. Returns out. */
 const char *format_span(uint64_t ms, char out[32]);
 uint64_t monotonic_ms(void);

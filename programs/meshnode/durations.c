@@ -68,7 +68,7 @@ int read_deadline(struct cli_context *ctx, const char *name, const char *text, u
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     const uint64_t now_ms = durations_now_ms();
-    if (strcmp(text, "never") == 0) {
+    if (parse_is_unlimited(text)) {
         *ms = 0;
         return CLI_EXIT_DONE;
     }
@@ -134,6 +134,7 @@ int read_history(struct cli_context *ctx, enum cli_option option, uint64_t *ms)
 {
     const char *text = cli_text(&ctx->args, option);
     *ms = 0;
+    /* Not parse_is_unlimited(): "none" and "never" read as "keep no history", which is "live". */
     if (text == NULL || strcmp(text, "off") == 0) {
         return CLI_EXIT_DONE;
     }

@@ -11,7 +11,7 @@ int read_span(struct cli_context *ctx, const char *name, const char *text, uint6
 /* Parses a duration that may be zero. A number without a unit means seconds. */
 int read_seconds(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms);
 /* Parses a future time, or a duration from now as in read_seconds(), into Unix milliseconds.
- * 'never' gives 0. */
+ * 'never' and its synonyms give 0. */
 int read_deadline(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms);
 /* Parses the option's time, or a duration that means so long before now_ms, into Unix milliseconds.
  * Leaves *ms alone if the option was not given. */

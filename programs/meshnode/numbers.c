@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses numbers, formats numbers, sizes and durations, and reads the monotonic clock. */
+/* Parses numbers and switches, formats numbers, sizes and durations, and reads the monotonic
+ * clock. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <time.h>
 
 #include "cli.h"
@@ -26,6 +28,23 @@ bool parse_u64(const char *text, uint64_t max, uint64_t *number)
     unsigned long long value = strtoull(text, &end, 10);
     *number = value;
     return text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0 && value <= max;
+}
+
+bool parse_boolean(const char *text, bool *value)
+{
+    static const char *const words[] = {"no", "yes", "false", "true", "off", "on", "0", "1"};
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (strcasecmp(text, words[i]) == 0) {
+            *value = i % 2 == 1;
+            return true;
+        }
+    }
+    return false;
+}
+
+bool parse_is_unlimited(const char *text)
+{
+    return strcmp(text, "off") == 0 || strcmp(text, "none") == 0 || strcmp(text, "never") == 0;
 }
 
 static const struct {

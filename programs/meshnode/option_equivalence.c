@@ -71,6 +71,13 @@ static bool same_bytes(const char *a, const char *b)
     return msy_byte_size_parse(a, &first) && msy_byte_size_parse(b, &second) && first == second;
 }
 
+static bool same_boolean(const char *a, const char *b)
+{
+    bool first = false;
+    bool second = false;
+    return parse_boolean(a, &first) && parse_boolean(b, &second) && first == second;
+}
+
 static bool same_duration(const char *a, const char *b, uint64_t unit_ms)
 {
     uint64_t first = 0;
@@ -168,6 +175,8 @@ bool cli_same_value(enum cli_option option, const char *a, const char *b)
                                     CLI_OPT_RETENTION, CLI_OPT_SINCE_TIME, CLI_OPT_UNTIL);
     cli_options times = CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_TO, CLI_OPT_SINCE_TIME,
                                     CLI_OPT_SINCE_VERSION, CLI_OPT_UNTIL, CLI_OPT_EXPIRES);
+    cli_options limits =
+        CLI_OPTIONS(CLI_OPT_EXPIRES, CLI_OPT_TTL, CLI_OPT_GUARD, CLI_OPT_GUARD_BYTES);
     return strcmp(a, b) == 0 || (cli_options_have(numbers, option) && same_number(a, b)) ||
            (cli_options_have(sizes, option) && same_bytes(a, b)) ||
            (cli_options_have(spans, option) && same_duration(a, b, 0)) ||
@@ -183,6 +192,8 @@ bool cli_same_value(enum cli_option option, const char *a, const char *b)
             same_path(input_path(a), input_path(b))) ||
            (cli_options_have(CLI_OPTIONS(CLI_OPT_DIR, CLI_OPT_CONTENT_PATH), option) &&
             same_path(a, b)) ||
+           (cli_options_have(limits, option) && parse_is_unlimited(a) && parse_is_unlimited(b)) ||
+           (option == CLI_OPT_AUDIT && same_boolean(a, b)) ||
            (option == CLI_OPT_HOURS && same_hours(a, b)) ||
            (option == CLI_OPT_SEPARATOR && is_tab(a) && is_tab(b)) ||
            (option == CLI_OPT_ENCODING && same_encoding(a, b));

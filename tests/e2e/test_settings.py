@@ -13,28 +13,43 @@ OPTIONS = {"--store-bytes-max": "100GiB", "--store-map-bytes": "101GiB", "--read
            "--memory-bytes-max": "1GiB", "--snapshot-ms-max": "1h", "--busy-wait-ms": "9s",
            "--keepalive-ms": "5s", "--retry-ms-max": "500", "--clock-ahead-ms-max": "2min",
            "--compression": "3"}
-# The names that stand for different things in different commands, with their kinds of values.
+# The names that take several kinds of values. Scripts rely on each use, so none can be renamed.
 HOMONYMS = {
-    "as": {"NAME", "OTHER"}, "at": {"TAG", "VERSION"}, "base": {"KEY", "VERSION"},
-    "budget": {"BYTES", "NAME"}, "columns": {"NAME:TYPE,...", "NAME,..."},
-    "from": {"K", "CURSOR", "VERSION"}, "keep": {"", "N", "SPAN"},
-    "key": {"FIELD", "NAME:TYPE,..."}, "list": {"", "NAME", "KIND"},
-    "publish": {"", "SPACE/COLLECTION/KEY"}, "relay": {"", "TICKET"},
-    "since": {"VERSION", "T", "BUNDLE"}, "space": {"SPACE", "ID"}, "storage": {"", "URL"},
-    "to": {"URL", "VERSION"}, "until": {"K", "T"}, "version": {"N", "TOKEN"},
+    # The same thing, of which one command can use only some forms.
+    "at": {"TAG", "VERSION"},  # A pin names a pushed version or a tag, and no other moment.
+    "space": {"SPACE", "ID"},  # 'audit verify' has no node that could know a name.
+    "columns": {"NAME:TYPE,...", "NAME,..."},  # Only a declaration has types.
+    "key": {"FIELD", "NAME:TYPE,..."},  # Likewise.
+    # One command sets the thing, and 'wait' waits for it.
+    "relay": {"", "TICKET"}, "storage": {"", "URL"},
+    # Different things.
+    "as": {"NAME", "OTHER"},  # A space's local name, or the target of an alias.
+    "base": {"KEY", "VERSION"},  # A similar file, or the text that was edited.
+    "budget": {"BYTES", "NAME"},  # Of traffic, or of privacy.
+    "from": {"K", "CURSOR", "VERSION"},  # The start of a scan, a watch or a branch.
+    "keep": {"", "N", "SPAN"},  # The demo's folders, pushed versions, or a period of history.
+    "list": {"", "NAME", "KIND"},  # Tickets, an array in JSON input, or a folder's paths.
+    "publish": {"", "SPACE/COLLECTION/KEY"},  # Held files, or a profile.
+    "since": {"VERSION", "T", "BUNDLE"},  # The first two share the forms below.
+    "to": {"URL", "VERSION"},  # A storage, or the target of an undo.
+    "until": {"K", "T"},  # A number of copies, or a time.
+    "version": {"N", "TOKEN"},  # Of the space, or of its data.
 }
 # For an option that several commands parse: its forms, a wrong value, and the commands.
+UNLIMITED = ("off", "none", "never")
 PAST = ("2h", "1h30min", "PT90M", "1ms", "{now}")
 FORMS = {
     "since": ((*PAST, "100y"), "5m", ("undo s --dry-run --by {me}", "audit log", "lineage s a")),
     "until": (PAST, "5m", ("undo s --dry-run --by {me}", "audit log")),
     "history": (("30d", "P1D", "500ms", "100y", "live", "all", "off"), "30",
                 ("collection s empty", "run")),
-    "expires": (("90", "1h30min", "P1D", "9999-01-01", "never"), "2001-01-01",
+    "expires": (("90", "1h30min", "P1D", "9999-01-01", *UNLIMITED), "2001-01-01",
                 ("space invite s", "token create t- --role read", "share {pushed}")),
-    "ttl": (("90s", "1.5d", "P1D", "off"), "90",
+    "ttl": (("90s", "1.5d", "P1D", *UNLIMITED), "90",
             ("collection s empty", "put s empty k v", "mset s m k f v", "txn s",
              "import s empty -")),
+    "guard": (("7", *UNLIMITED), "0", ("collection s empty",)),
+    "audit": (("on", "off", "yes", "No", "true", "false", "1", "0"), "never", ("run",)),
 }
 FOLDER = "[folder f]\nspace = s\npath = here\n"
 
@@ -109,6 +124,28 @@ def same_values(checks, place):
     checks.equal([node.json(*undo, option, "1d").one().get("changes", -1) > 0
                   for option in ("--since", "--until")], [True, False], "so long ago")
     same_forms(checks, place, node)
+    no_limits(checks, place, node)
+
+
+def no_limits(checks, place, node):
+    """Each word for "no limit" lifts the limit, except where it could also mean the opposite."""
+    def policy(*options):
+        found = node.json("collection", "s", "limited", "--type", "register", *options).one()
+        return found.get("ttl_ms"), (found.get("guard") or {}).get("keys")
+
+    lifted = policy()
+    for word in UNLIMITED:
+        checks.equal(policy("--ttl", "1h", "--guard", "7"), (3_600_000, 7), "limits are set")
+        checks.equal(policy("--ttl", word, "--guard", word), lifted, f"{word} lifts them")
+        node.run("token", "create", word, "--role", "read", "--expires", word)
+        config = place.write("guard.conf", f"{FOLDER}guard_bytes = {word}")
+        checks.equal([command(None, "config", "check", config).code,
+                      node.run("folder", "add", "s", place.path("guarded"), "--guard-bytes", word,
+                               "--guard-bytes", "off").code], [0, 0], f"--guard-bytes {word}")
+        checks.equal(node.run("collection", "s", "limited", "--history", word).code,
+                     0 if word == "off" else 2, f"--history {word}")
+    checks.equal({token["name"]: token["expires_ms"] for token in node.json("token", "list").lines()
+                  if token["name"] in UNLIMITED}, dict.fromkeys(UNLIMITED), "no token expires")
 
 
 def same_forms(checks, place, node):

@@ -391,11 +391,18 @@ static meshsync_status audit_read_switch(const struct cli_args *args, bool *off,
 {
     const char *option = cli_text(args, CLI_OPT_AUDIT);
     const char *text = option != NULL ? option : getenv("MESHNODE_AUDIT");
-    *off = text != NULL && strcmp(text, "off") == 0;
-    return text == NULL || *off || strcmp(text, "on") == 0 || (option == NULL && text[0] == '\0')
-               ? MESHSYNC_OK
-               : daemon_fail(error, MESHSYNC_E_INVALID, "%s takes on or off, not '%.64s'",
-                             option != NULL ? "--audit" : "MESHNODE_AUDIT", text);
+    bool on = true;
+    bool valid = false;
+    if (option != NULL) {
+        valid = parse_boolean(option, &on);
+    } else { /* Any process can inherit the variable, so only the exact word turns the log off. */
+        on = text == NULL || strcmp(text, "off") != 0;
+        valid = text == NULL || text[0] == '\0' || !on || strcmp(text, "on") == 0;
+    }
+    *off = !on;
+    return valid ? MESHSYNC_OK
+                 : daemon_fail(error, MESHSYNC_E_INVALID, "%s takes on or off, not '%.64s'",
+                               option != NULL ? "--audit" : "MESHNODE_AUDIT", text);
 }
 
 /* Returns true if the newest administrative record says that the log was turned off. */

@@ -12,7 +12,7 @@ enum { GUARD_PERCENT_DEFAULT = 50, GUARD_PERCENT_MAX = 99 };
 int read_ttl(struct cli_context *ctx, uint64_t *ttl_ms)
 {
     const char *text = cli_text(&ctx->args, CLI_OPT_TTL);
-    *ttl_ms = text != NULL && strcmp(text, "off") == 0 ? MESHSYNC_TTL_NONE : 0;
+    *ttl_ms = text != NULL && parse_is_unlimited(text) ? MESHSYNC_TTL_NONE : 0;
     return text == NULL || *ttl_ms != 0 ? CLI_EXIT_DONE : read_span(ctx, "--ttl", text, ttl_ms);
 }
 
@@ -25,7 +25,7 @@ static int policy_read_guard(struct cli_context *ctx, const char *percent, meshs
                    : cli_usage(ctx, "too many arguments: '%s' is only valid after --guard KEYS",
                                percent);
     }
-    if (strcmp(keys, "off") == 0 && percent == NULL) {
+    if (parse_is_unlimited(keys) && percent == NULL) {
         return CLI_EXIT_DONE;
     }
     policy->guard_percent = GUARD_PERCENT_DEFAULT;

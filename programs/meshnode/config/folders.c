@@ -85,7 +85,7 @@ bool folder_section_set(struct settings *settings, const struct config_entry *en
         options->reset |= MESHSYNC_FOLDER_RESET_NO_GUARD;
     } else if (strcmp(key, "guard_bytes") == 0) {
         options->guard_bytes = UINT64_MAX;
-        if (strcmp(entry->value, "none") != 0 &&
+        if (!parse_is_unlimited(entry->value) &&
             (!msy_byte_size_parse(entry->value, &options->guard_bytes) ||
              options->guard_bytes == 0)) {
             config_problem(&settings->file, entry->line,

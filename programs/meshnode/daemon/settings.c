@@ -40,15 +40,12 @@ const char *settings_key(enum cli_option option, char out[SETTINGS_KEY_BYTES])
 
 bool settings_boolean(struct settings *settings, const struct config_entry *entry)
 {
-    static const char *const words[] = {"no", "yes", "false", "true", "off", "on", "0", "1"};
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-        if (strcasecmp(entry->value, words[i]) == 0) {
-            return i % 2 == 1;
-        }
+    bool value = false;
+    if (!parse_boolean(entry->value, &value)) {
+        config_problem(&settings->file, entry->line, "%s takes yes or no, not '%.64s'", entry->key,
+                       entry->value);
     }
-    config_problem(&settings->file, entry->line, "%s takes yes or no, not '%.64s'", entry->key,
-                   entry->value);
-    return false;
+    return value;
 }
 
 bool settings_list_has(const struct settings_list *list, const char *item)

@@ -196,7 +196,7 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
     }
     const char *limit = cli_text(&ctx->args, CLI_OPT_GUARD_BYTES);
     uint64_t guard_bytes = limit != NULL ? UINT64_MAX : 0;
-    if (limit != NULL && strcmp(limit, "none") != 0 &&
+    if (limit != NULL && !parse_is_unlimited(limit) &&
         (!msy_byte_size_parse(limit, &guard_bytes) || guard_bytes == 0)) {
         return cli_usage(ctx, "--guard-bytes takes a positive size such as 5GB, or none, not '%s'",
                          limit);

@@ -396,7 +396,9 @@ static int share_print(struct sharing *sharing, const meshsync_invite *invite, c
 {
     struct cli_context *ctx = sharing->ctx;
     const char *space = meshsync_space_name(ctx->space);
-    const char *expires = cli_text(&ctx->args, CLI_OPT_EXPIRES);
+    const char *expires = invite->expires_ms == MESHSYNC_EXPIRES_NEVER
+                              ? "never"
+                              : cli_text(&ctx->args, CLI_OPT_EXPIRES);
     const bool writes = invite->rights != MESHSYNC_ROLE_READER;
     char name[SHARING_NAME_BYTES];
     char url[HTTP_URL_BYTES];
