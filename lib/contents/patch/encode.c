@@ -112,13 +112,8 @@ static meshsync_status encode_check_base(struct msy_encoder *encoder)
         if (segment->kind == MSY_SEGMENT_NEW) {
             memset(rest, 0, segment->len);
         } else {
-            /* In two parts, so that a chain's reader takes even a whole block from its cache. */
-            uint8_t *to = is_copied ? encoder->source : rest;
-            status = msy_patch_read(encoder->aligner.base, segment->base_offset, to, 1, NULL);
-            if (status == MESHSYNC_OK) {
-                status = msy_patch_read(encoder->aligner.base, segment->base_offset + 1, to + 1,
-                                        segment->len - 1, NULL);
-            }
+            status = msy_patch_read(encoder->aligner.base, segment->base_offset,
+                                    is_copied ? encoder->source : rest, segment->len, NULL);
         }
         if (status != MESHSYNC_OK) {
             return status;

@@ -168,9 +168,6 @@ static meshsync_status read_block(struct msy_patch_reader *reader, uint64_t offs
 static meshsync_status read_keep(struct msy_patch_reader *reader, struct read_kept *kept,
                                  uint64_t offset, uint32_t len)
 {
-    if (kept->bytes.len > 0 && kept->offset == offset) {
-        return MESHSYNC_OK;
-    }
     msy_buf_reset(&kept->bytes);
     meshsync_status status = msy_buf_reserve(&kept->bytes, len);
     if (status == MESHSYNC_OK) {
@@ -199,13 +196,18 @@ meshsync_status msy_patch_read(struct msy_patch_reader *reader, uint64_t offset,
         const size_t skip = (size_t)(offset - first);
         const size_t part = len < block_len - skip ? len : block_len - skip;
         struct read_kept *kept = &reader->kept[offset / step % 2];
-        const meshsync_status status = part == block_len
-                                           ? read_block(reader, first, block_len, out)
-                                           : read_keep(reader, kept, first, block_len);
+        const bool is_kept = kept->bytes.len > 0 && kept->offset == first;
+        const bool is_direct = !is_kept && part == block_len;
+        meshsync_status status = MESHSYNC_OK;
+        if (is_direct) {
+            status = read_block(reader, first, block_len, out);
+        } else if (!is_kept) {
+            status = read_keep(reader, kept, first, block_len);
+        }
         if (status != MESHSYNC_OK) {
             return msy_patch_failed(status, error);
         }
-        if (part < block_len) {
+        if (!is_direct) {
             memcpy(out, kept->bytes.data + skip, part);
         }
         out += part;
