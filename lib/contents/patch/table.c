@@ -182,6 +182,7 @@ meshsync_status msy_patch_footer_decode(meshsync_bytes bytes, struct msy_patch_f
         (footer->base.size == 0 && !is_zeroed) ||
         footer->target.size < MSY_PATCH_TARGET_BYTES_MIN ||
         footer->target.size > MSY_PATCH_TARGET_BYTES_MAX ||
+        footer->table_bytes < MSY_PATCH_TABLE_BYTES_MIN ||
         footer->table_bytes > MSY_PATCH_TABLE_BYTES_MAX) {
         return table_malformed(error, "footer");
     }
@@ -219,7 +220,8 @@ static meshsync_status table_load(struct msy_patch *patch, struct msy_patch_bloc
         }
         next.stored_offset += block->stored_len;
     }
-    return next.entry == table_bytes && next.stored_offset == table_offset
+    const bool is_padded = table_bytes == MSY_PATCH_TABLE_BYTES_MIN;
+    return (next.entry == table_bytes || is_padded) && next.stored_offset == table_offset
                ? MESHSYNC_OK
                : table_malformed(error, "block table");
 }

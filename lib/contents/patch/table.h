@@ -6,6 +6,8 @@
 #include "patch/patch.h"
 
 enum {
+    /* A shorter table is padded, so that a patch is never an inline content. */
+    MSY_PATCH_TABLE_BYTES_MIN = MSY_CONTENT_INLINE_BYTES_MAX + 1 - MSY_PATCH_FOOTER_BYTES,
     MSY_PATCH_SEGMENTS_MAX = 768,        /* In one block. */
     MSY_PATCH_TABLE_BYTES_MAX = 64 << 20 /* Readers hold it in memory. */
 };

@@ -196,6 +196,19 @@ static meshsync_status write_index(struct msy_patch_writer *writer)
     return MESHSYNC_OK;
 }
 
+static meshsync_status write_footer(struct msy_patch_writer *writer)
+{
+    while (writer->table.len < MSY_PATCH_TABLE_BYTES_MIN) {
+        const meshsync_status status = msy_buf_append_u8(&writer->table, 0);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    const struct msy_patch_footer footer = {writer->job.target_root, writer->job.base_root,
+                                            (uint32_t)writer->table.len};
+    return msy_patch_footer_encode(&footer, &writer->table);
+}
+
 meshsync_status msy_patch_writer_next(struct msy_patch_writer *writer, meshsync_bytes *bytes,
                                       meshsync_error *error)
 {
@@ -213,9 +226,7 @@ meshsync_status msy_patch_writer_next(struct msy_patch_writer *writer, meshsync_
     if (writer->has_ended) {
         return MESHSYNC_E_END;
     }
-    const struct msy_patch_footer footer = {writer->job.target_root, writer->job.base_root,
-                                            (uint32_t)writer->table.len};
-    const meshsync_status status = msy_patch_footer_encode(&footer, &writer->table);
+    const meshsync_status status = write_footer(writer);
     if (status == MESHSYNC_OK) {
         *bytes = msy_buf_bytes(&writer->table);
         writer->has_ended = true;

@@ -131,8 +131,8 @@ static void edits_cost_their_new_bytes(void **state)
     }
     assert_in_range(round_trip(from, to), added, added + 4 * KIB);
     memcpy(target, base, MIB);
-    assert_in_range(round_trip(MIB, MIB), 1, MSY_PATCH_FOOTER_BYTES + 8);
-    assert_in_range(round_trip(200, 20 * KIB), 20 * KIB - 200, 20 * KIB + 120);
+    assert_int_equal(round_trip(MIB, MIB), MSY_CONTENT_INLINE_BYTES_MAX + 1);
+    assert_in_range(round_trip(200, 20 * KIB), 20 * KIB - 200, 20 * KIB + 140);
 }
 
 static void a_change_in_every_line_still_uses_the_base(void **state)
