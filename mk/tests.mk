@@ -179,6 +179,7 @@ TESTS := \
     tests/unit/content_store/test_content_store.c \
     tests/unit/content_store/test_encrypted_contents.c \
     tests/unit/content_store/test_outbound.c \
+    tests/unit/content_store/test_patched.c \
     tests/unit/content_store/test_split.c \
     tests/unit/couple/test_couple.c \
     tests/unit/files/test_archive.c \

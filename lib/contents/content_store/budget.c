@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "content_store/decoders.h"
 #include "content_store/deleted.h"
 #include "content_store/extents.h"
 #include "content_store/uses.h"
@@ -42,6 +43,17 @@ bool msy_cs_has_room(const struct msy_cstore *store, uint64_t disk_bytes, uint64
 {
     return budget_allowed(store) >= (int64_t)budget_bytes &&
            msy_cs_disk_spare(&store->disk) >= (int64_t)disk_bytes;
+}
+
+bool msy_cs_bypasses_budget(struct msy_cstore *store, const struct msy_content_root *root,
+                            uint64_t bytes)
+{
+    struct msy_cs_record record;
+    if (root == NULL) {
+        return false;
+    }
+    msy_cs_load(store, root, &record);
+    return msy_cs_is_passing(&record.is) && msy_cs_disk_spare(&store->disk) >= (int64_t)bytes;
 }
 
 static uint64_t budget_attainable(const struct msy_cstore *store)
@@ -332,7 +344,7 @@ static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, enum budge
                 store->spared_recency[rank] = record.is.recency;
             }
         } else if (!budget_spares(store, &record, spared)) {
-            bytes += msy_cs_is_split(&record.is) ? root.size : record.is.disk_bytes;
+            bytes += record.is.file == 0 ? root.size : record.is.disk_bytes;
             count++;
             budget_drop(store, &record);
         } else {
@@ -422,6 +434,7 @@ bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes)
 
 meshsync_status msy_cstore_trim(struct msy_cstore *store)
 {
+    msy_cs_decoders_release(store);
     msy_cs_begin_update(store);
     /* A deleted key may have returned. */
     memset(store->spared_recency, 0, sizeof store->spared_recency);
@@ -468,7 +481,7 @@ meshsync_status msy_cstore_drop_partial(struct msy_cstore *store,
     struct msy_cs_record record;
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
-    if (!msy_cs_is_local(&record)) {
+    if (!msy_cs_is_local(&record) && (record.is.flags & (MSY_CS_NEEDED | MSY_CS_PATCHED)) == 0) {
         msy_cs_drop_bytes(store, &record);
         msy_cs_save(store, &record);
     }
@@ -481,6 +494,7 @@ meshsync_status msy_cstore_remove(struct msy_cstore *store, const struct msy_con
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
     if (record.is.pins == 0 && !msy_cs_is_new(store, &record) && !msy_cs_is_held(store, root) &&
+        (record.is.flags & MSY_CS_NEEDED) == 0 &&
         (record.is.live_uses == 0 || (record.is.flags & MSY_CSTORE_KEEP) == 0)) {
         if (record.is.live_uses == 0 && record.is.copies == 0 && record.is.stale_copies > 0) {
             struct msy_cs_key copies;

@@ -121,7 +121,7 @@ meshsync_status msy_cstore_window_free(struct msy_cstore *store,
         (void)msy_cs_check(store, MESHSYNC_E_END);
         return msy_cs_end(store);
     }
-    if (!msy_cs_is_stored(&record)) {
+    if (!msy_cs_is_stored(&record) && (record.is.flags & MSY_CS_NEEDED) == 0) {
         msy_cs_drop_bytes(store, &record);
     }
     record.is.flags &= ~(uint64_t)MSY_CS_WINDOW;
@@ -145,7 +145,8 @@ meshsync_status msy_cstore_cold_evict(struct msy_cstore *store, const struct msy
     struct msy_cs_record record;
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
-    if (msy_cs_is_uploaded(&record.is) && record.is.pins == 0 && !msy_cs_is_held(store, root)) {
+    if (msy_cs_is_uploaded(&record.is) && record.is.pins == 0 && !msy_cs_is_held(store, root) &&
+        (record.is.flags & MSY_CS_NEEDED) == 0) {
         msy_cs_drop_bytes(store, &record);
         msy_cs_save(store, &record);
     }

@@ -127,7 +127,7 @@ struct msy_cstore_totals {
     uint64_t spare_bytes;                    /* What fits on the disk, whatever the budget. */
     uint64_t refused_bytes; /* The largest write refused since space was last freed. */
     uint64_t queue_changes; /* Increases whenever a content enters the queue or moves in it. */
-    uint64_t splits;        /* Increases whenever a content has been split. */
+    uint64_t splits;        /* Increases whenever a content has been split or patched. */
     bool has_unsynced;
 };
 meshsync_status msy_cstore_totals(struct msy_cstore *store, struct msy_cstore_totals *totals);
@@ -180,9 +180,13 @@ struct msy_cstore_info {
     bool is_tentative; /* All adds that await a commit are tentative. */
     bool has_lost_add; /* An erasure dropped the bytes while an add awaited its commit. */
     bool was_replaced; /* Some use is not live. */
-    bool is_split;     /* Stored as shared pieces, all of which count in `disk_bytes`. */
-    bool is_old;       /* Marked as MSY_CSTORE_OLD within the last MSY_CSTORE_OLD_MS. */
-    bool was_given;    /* Fetched and given away just now, so late duplicates may still arrive. */
+    /* It shares stored bytes with other versions, as pieces, as a patch or as the base of one. All
+     * of them count in `disk_bytes`. */
+    bool is_split;
+    bool is_needed; /* Another content is stored as a patch, and cannot do without this one. */
+    bool is_patch;  /* It has no use, and is the patch of a link (links.h). */
+    bool is_old;    /* Marked as MSY_CSTORE_OLD within the last MSY_CSTORE_OLD_MS. */
+    bool was_given; /* Fetched and given away just now, so late duplicates may still arrive. */
     bool is_used, is_live, is_queued, is_pinned, is_held, was_read;
 };
 /* Succeeds for an unknown content too, with zero in all but `root`. */
@@ -359,8 +363,8 @@ meshsync_status msy_cstore_save(struct msy_cstore *store, const struct msy_conte
                                 int fd, const struct msy_cstore_progress *progress,
                                 meshsync_error *error);
 /* Appends the zero-terminated path of the store's read-only plain file, to map it.
- * Returns E_NOT_FOUND if the content is packed, incomplete, only in place, encrypted, or in
- * memory. */
+ * Returns E_NOT_FOUND if the content is packed, incomplete, only in place, encrypted, in memory,
+ * or stored as pieces or a patch. */
 meshsync_status msy_cstore_path(struct msy_cstore *store, const struct msy_content_root *root,
                                 struct msy_buf *path);
 /* Verifies a file that was written to since msy_cstore_path() gave it out. Returns E_STORE_CORRUPT
@@ -458,13 +462,15 @@ meshsync_status msy_cstore_queue_next(struct msy_cstore *store, uint8_t priority
 enum { MSY_CSTORE_ADDED_SAFE_MS = 24 * 3600 * 1000 };
 /* Marks a content as expendable, unless it is live or newly added. */
 meshsync_status msy_cstore_demote(struct msy_cstore *store, const struct msy_content_root *root);
-/* Drops a content's bytes and extents, unless it is newly added, pinned, held, or live and kept. */
+/* Drops a content's bytes and extents, unless it is newly added, pinned, held, needed, or live and
+ * kept. */
 meshsync_status msy_cstore_remove(struct msy_cstore *store, const struct msy_content_root *root);
 /* Drops the chunks of an incomplete content, even if it is held. It stays in the fetch queue. */
 meshsync_status msy_cstore_drop_partial(struct msy_cstore *store,
                                         const struct msy_content_root *root);
 /* Drops a content even if it is held, and forgets its in-place copies, unless it was added again
- * after `replaced_ms` and awaits a commit. Packed bytes remain until compaction. */
+ * after `replaced_ms` and awaits a commit. Packed bytes remain until compaction. Its dependants
+ * first get files of their own, and its links and their patches go with it. */
 meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_content_root *root,
                                  uint64_t replaced_ms);
 /* Rewrites one pack that is half garbage, or with `all` has any. Returns E_END if there is none. */
@@ -493,6 +499,10 @@ meshsync_status msy_cstore_mark(struct msy_cstore *store, const struct msy_conte
 /* Does a bounded amount of splitting, on one thread at a time. Returns E_END if there is none to
  * do, and E_BUSY if the rest must wait. `finished` gets a content that is now split, or zeros. */
 meshsync_status msy_cstore_split(struct msy_cstore *store, struct msy_content_root *finished);
+
+/* The same for keeping new versions as patches (links.h), which replaces splitting where it is
+ * enabled. Both run on the same thread. */
+meshsync_status msy_cstore_patch_step(struct msy_cstore *store, struct msy_content_root *finished);
 
 /* Ordered rows for upper layers, batched with all other updates. A key starts with its owner's
  * byte: 'w' for the worker, 'f' and 's' for folders, 't' for transfers, 'k' for the cold tier and

@@ -127,6 +127,9 @@ meshsync_status msy_cstore_convert(struct msy_cstore *from, struct msy_cstore *t
     if (status == MESHSYNC_OK && from->has_cold_format) {
         status = msy_cs_status(msy_cs_format_mark_cold(to));
     }
+    if (status == MESHSYNC_OK && from->has_patch_format) {
+        status = msy_cs_status(msy_cs_format_mark_patches(to));
+    }
     status = status == MESHSYNC_OK ? msy_cstore_sync(to, NULL) : status;
     msy_thread_unguard(&guard);
     msy_buf_fini(&convert.key);

@@ -265,8 +265,9 @@ meshsync_status msy_cstore_drop_duplicate(struct msy_cstore *store,
             store->options.bytes_max;
     /* These bytes have replaced a file in .meshsync/old. */
     const bool is_old = (record.is.flags & MSY_CS_OLD) != 0 &&
-                        (record.is.flags & (MSY_CS_SPLIT | MSY_CS_JOINED)) != 0;
-    if (record.is.copies > 0 && !is_old && (is_excess || copies_suffice(store, &record))) {
+                        (record.is.flags & (MSY_CS_SPLIT | MSY_CS_JOINED | MSY_CS_PATCHED)) != 0;
+    if (record.is.copies > 0 && !is_old && (record.is.flags & MSY_CS_NEEDED) == 0 &&
+        (is_excess || copies_suffice(store, &record))) {
         msy_cs_drop_bytes(store, &record);
     }
     record.is.flags &= ~(uint64_t)(MSY_CSTORE_PASSING | MSY_CSTORE_OUTBOUND);
@@ -374,7 +375,8 @@ meshsync_status msy_cstore_give_away(struct msy_cstore *store, const struct msy_
     const uint64_t number = record.is.file;
     const bool is_movable = msy_cs_is_stored(&record) && number != 0 && !msy_cs_is_pack(number) &&
                             store->key == NULL && store->disk.memory == NULL;
-    if (!msy_cs_is_cache(&record.is) || (record.is.flags & MSY_CSTORE_OUTBOUND) == 0 ||
+    if (!msy_cs_is_cache(&record.is) ||
+        (record.is.flags & (MSY_CSTORE_OUTBOUND | MSY_CS_NEEDED)) != MSY_CSTORE_OUTBOUND ||
         (name != NULL && !is_movable)) {
         const meshsync_status status = msy_cs_end(store);
         return status != MESHSYNC_OK ? status : MESHSYNC_E_UNSUPPORTED;
@@ -401,32 +403,5 @@ meshsync_status msy_cstore_end_loan(struct msy_cstore *store, const struct msy_c
         copies_drop_unneeded_lists(store, &record);
     }
     msy_cs_save(store, &record);
-    return msy_cs_end(store);
-}
-
-meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_content_root *root,
-                                 uint64_t replaced_ms)
-{
-    struct msy_cs_record record;
-    struct msy_cs_key copies;
-    msy_cs_key_content(&copies, root, MSY_CS_COPY);
-    msy_cs_begin_update(store);
-    msy_cs_load(store, root, &record);
-    if (!msy_cs_is_new(store, &record) || record.is.added_ms <= replaced_ms) {
-        const bool may_return =
-            !msy_cs_is_stored(&record) || msy_cs_is_held(store, root) || record.is.copies > 0;
-        msy_cs_drop_bytes(store, &record);
-        msy_cs_drop_extents(store, &record);
-        msy_cs_drop_lists(store, &record);
-        msy_cs_dequeue(store, &record);
-        msy_cs_delete_all(store, msy_cs_bytes(&copies));
-        record.is.copies = 0;
-        record.is.stale_copies = 0;
-        record.is.flags = (may_return ? MSY_CS_ERASED : 0u) |
-                          (msy_cs_is_new(store, &record) ? MSY_CS_LOST_ADD : 0u);
-        record.is.adds = 0;
-        msy_cs_refresh(store, &record);
-        msy_cs_save(store, &record);
-    }
     return msy_cs_end(store);
 }

@@ -12,7 +12,8 @@
 #define FORMAT_NAME "format"
 #define FORMAT_FIRST "meshsync contents 1\n"
 /* The digit is 1, plus these bits. */
-enum { FORMAT_DIGIT = sizeof FORMAT_FIRST - 3, FORMAT_ENCRYPTED = 1, FORMAT_COLD = 2 };
+enum { FORMAT_DIGIT = sizeof FORMAT_FIRST - 3 };
+enum { FORMAT_ENCRYPTED = 1, FORMAT_COLD = 2, FORMAT_PATCHES = 4, FORMAT_ALL = 7 };
 
 static void format_line(unsigned bits, char line[sizeof FORMAT_FIRST])
 {
@@ -24,7 +25,8 @@ static int format_write(const struct msy_cstore *store, const struct msy_cs_file
 {
     char line[sizeof FORMAT_FIRST];
     format_line((store->key != NULL ? FORMAT_ENCRYPTED : 0u) |
-                    (store->has_cold_format ? FORMAT_COLD : 0u),
+                    (store->has_cold_format ? FORMAT_COLD : 0u) |
+                    (store->has_patch_format ? FORMAT_PATCHES : 0u),
                 line);
     const int result = msy_cs_file_write(file, 0, msy_key_name(line));
     return result == 0 ? msy_fs_sync_data(file->fd) : result;
@@ -35,10 +37,11 @@ static int format_check(struct msy_cstore *store, const char *text)
 {
     const unsigned own = store->key != NULL ? FORMAT_ENCRYPTED : 0;
     char line[sizeof FORMAT_FIRST];
-    for (unsigned difference = 0; difference <= (FORMAT_ENCRYPTED | FORMAT_COLD); difference++) {
+    for (unsigned difference = 0; difference <= FORMAT_ALL; difference++) {
         format_line(own ^ difference, line);
         if (strncmp(text, line, strlen(text)) == 0) {
             store->has_cold_format = (difference & FORMAT_COLD) != 0;
+            store->has_patch_format = (difference & FORMAT_PATCHES) != 0;
             return (difference & FORMAT_ENCRYPTED) != 0 ? ENOKEY : 0;
         }
     }
@@ -65,15 +68,25 @@ int msy_cs_format_open(struct msy_cstore *store)
     return result;
 }
 
-int msy_cs_format_mark_cold(struct msy_cstore *store)
+static int format_mark(struct msy_cstore *store, bool *has_format)
 {
-    if (store->has_cold_format || store->dir_fd < 0) {
+    if (*has_format || store->dir_fd < 0) {
         return 0;
     }
     struct msy_cs_file file = {.fd = openat(store->dir_fd, FORMAT_NAME, O_WRONLY | O_CLOEXEC)};
-    store->has_cold_format = true;
+    *has_format = true;
     const int result = file.fd >= 0 ? format_write(store, &file) : errno;
-    store->has_cold_format = result == 0;
+    *has_format = result == 0;
     msy_cs_file_close(&file);
     return result;
+}
+
+int msy_cs_format_mark_cold(struct msy_cstore *store)
+{
+    return format_mark(store, &store->has_cold_format);
+}
+
+int msy_cs_format_mark_patches(struct msy_cstore *store)
+{
+    return format_mark(store, &store->has_patch_format);
 }

@@ -20,6 +20,9 @@ enum { MSY_CS_ROOT_BYTES = MSY_CONTENT_ID_BYTES + 9, MSY_CS_HASH_BYTES = 16 };
 
 /* The first byte of each key. docs/internals/content-store.md describes the rows. */
 enum msy_cs_table {
+    MSY_CS_SIZES = '#',
+    MSY_CS_LINKS = '=',
+    MSY_CS_UNPATCHED = '>',
     MSY_CS_DELETIONS = 'A',
     MSY_CS_OBJECTS = 'B',
     MSY_CS_CONTENTS = 'C',
@@ -74,6 +77,7 @@ struct msy_cs_meta {
 
 enum { MSY_CS_RANK_MAX = 9 };      /* See budget_rank(). */
 enum { MSY_CS_HOLD_BUCKETS = 64 }; /* Transfers hold thousands of contents at a time. */
+enum { MSY_CS_DECODERS = 4 };      /* Each takes about 8 MiB. */
 struct msy_cs_hold {
     uint8_t root[MSY_CS_ROOT_BYTES];
     uint32_t count;
@@ -83,7 +87,8 @@ struct msy_cstore {
     struct msy_cstore_options options; /* Its path points into `path`. */
     struct msy_buf path;
     int dir_fd;
-    bool has_cold_format;
+    bool has_cold_format, has_patch_format;
+    bool writes_patches;
     struct msy_cs_disk disk;
     uint8_t *key, *index_key; /* Of the data files and the index, or NULL. One allocation. */
 
@@ -114,6 +119,9 @@ struct msy_cstore {
     bool has_unswept;      /* Released pieces still take space. */
     bool has_split_packed; /* Belongs to the thread that splits. */
     uint64_t splits;
+    struct msy_cs_patcher *patcher; /* Belongs to the same thread, like `base_misses`. */
+    uint32_t base_misses;
+    struct msy_cs_decoder *decoders[MSY_CS_DECODERS]; /* Idle ones, or NULL. */
     /* For each rank, the whole replaced contents before this recency have a higher one. */
     uint64_t spared_recency[MSY_CS_RANK_MAX];
     _Atomic(enum msy_health) health; /* Readable without the lock. */

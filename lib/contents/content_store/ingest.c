@@ -19,7 +19,14 @@ enum {
     INGEST_CHUNKS_MAX = INGEST_WINDOW_BYTES / MSY_CHUNK_BYTES_MIN + 1
 };
 
-enum ingest_purpose { INGEST_ADD, INGEST_IN_PLACE, INGEST_HASH, INGEST_COPY_IN, INGEST_ADOPT };
+enum ingest_purpose {
+    INGEST_ADD,
+    INGEST_IN_PLACE,
+    INGEST_HASH,
+    INGEST_COPY_IN,
+    INGEST_RECEIVE,
+    INGEST_ADOPT
+};
 
 struct ingest_window {
     struct msy_buf bytes;
@@ -79,7 +86,8 @@ static void ingest_count_add(const struct msy_cstore_writer *writer, struct msy_
 
 static bool ingest_copies(const struct msy_cstore_writer *writer)
 {
-    return writer->purpose == INGEST_ADD || writer->purpose == INGEST_COPY_IN;
+    return writer->purpose == INGEST_ADD || writer->purpose == INGEST_COPY_IN ||
+           writer->purpose == INGEST_RECEIVE;
 }
 
 static meshsync_status ingest_put_node(void *user, const struct msy_content_root *root,
@@ -134,6 +142,17 @@ static meshsync_status ingest_new(struct msy_cstore *store, enum ingest_purpose 
 meshsync_status msy_cstore_writer_new(struct msy_cstore *store, struct msy_cstore_writer **writer)
 {
     return ingest_new(store, INGEST_ADD, writer);
+}
+
+meshsync_status msy_cs_receiver_new(struct msy_cstore *store,
+                                    const struct msy_content_root *expected,
+                                    struct msy_cstore_writer **writer)
+{
+    const meshsync_status status = ingest_new(store, INGEST_RECEIVE, writer);
+    if (status == MESHSYNC_OK) {
+        (*writer)->expected = expected;
+    }
+    return status;
 }
 
 void msy_cstore_writer_on_full(struct msy_cstore_writer *writer, msy_cstore_wait_fn wait,
@@ -191,7 +210,12 @@ static meshsync_status ingest_reserve_more(struct msy_cstore_writer *writer, uin
 {
     struct msy_cstore *store = writer->store;
     msy_cs_begin_update(store);
-    (void)msy_cs_make_room(store, more);
+    if (writer->purpose == INGEST_RECEIVE &&
+        msy_cs_bypasses_budget(store, writer->expected, more)) {
+        more = 0;
+    } else {
+        (void)msy_cs_make_room(store, more);
+    }
     if (msy_cs_ok(store) && writer->file.number == 0) {
         (void)msy_cs_check_errno(store, msy_cs_file_open(&store->disk, 2 * ++store->meta.counter,
                                                          MSY_CS_CREATE, &writer->file));
@@ -279,7 +303,9 @@ static void ingest_append(struct msy_cstore_writer *writer, meshsync_bytes bytes
 static void ingest_store_bytes(struct msy_cstore_writer *writer, struct msy_cs_record *record)
 {
     struct msy_cstore *store = writer->store;
+    const uint64_t intact_link = msy_cs_is_stored(record) ? MSY_CS_PATCHED : 0;
     msy_cs_drop_bytes(store, record);
+    record->is.flags |= intact_link;
     if (writer->file.number == 0) {
         struct msy_cs_file pack;
         const meshsync_bytes bytes = msy_buf_bytes(&writer->windows[0].bytes);
@@ -303,6 +329,7 @@ static void ingest_publish(struct msy_cstore_writer *writer, const struct msy_cs
 {
     struct msy_cstore *store = writer->store;
     const bool is_in_place = writer->purpose == INGEST_IN_PLACE;
+    const bool is_received = writer->purpose == INGEST_RECEIVE;
     const bool is_borrowed = is_in_place && writer->expected != NULL;
     struct msy_cs_record record;
     struct msy_cs_key key;
@@ -313,7 +340,8 @@ static void ingest_publish(struct msy_cstore_writer *writer, const struct msy_cs
         msy_cs_load(store, &added->root, &record);
     }
     const bool takes_lists = writer->lists != 0 && !msy_cs_is_complete(&record);
-    const bool takes_bytes = !is_in_place && !msy_cs_is_stored(&record);
+    const bool takes_bytes = !is_in_place && (!msy_cs_is_stored(&record) ||
+                                              (is_received && msy_cs_is_patched(&record.is)));
     if (takes_lists) {
         msy_cs_drop_lists(store, &record);
         record.is.lists = writer->lists;
@@ -337,8 +365,9 @@ static void ingest_publish(struct msy_cstore_writer *writer, const struct msy_cs
                 (!msy_cs_is_cache(&record.is) || record.is.copies + record.is.stale_copies > 1))) {
         (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
     }
-    record.is.flags |= writer->purpose != INGEST_COPY_IN && !is_borrowed ? MSY_CSTORE_KEEP : 0;
-    record.is.flags |= is_in_place ? 0 : MSY_CSTORE_OWN_COPY;
+    record.is.flags |=
+        writer->purpose != INGEST_COPY_IN && !is_borrowed && !is_received ? MSY_CSTORE_KEEP : 0;
+    record.is.flags |= is_in_place || is_received ? 0 : MSY_CSTORE_OWN_COPY;
     msy_cs_refresh(store, &record);
     msy_cs_save(store, &record);
     store->reserved_bytes -= writer->reserved_bytes;

@@ -84,4 +84,34 @@ meshsync_status msy_cstore_link_run(struct msy_cstore_link_job *job,
 /* Discards unfinished work. Accepts NULL. */
 void msy_cstore_link_job_free(struct msy_cstore_link_job *job);
 
+/* Keeping contents as patches. */
+
+/* Gets the link by which the store keeps `target`, or returns E_NOT_FOUND. */
+meshsync_status msy_cstore_own_link(struct msy_cstore *store, const struct msy_content_root *target,
+                                    struct msy_cstore_link *link);
+/* Gets the next such link whose base or patch is `root`. Start with a zeroed `link`. */
+meshsync_status msy_cstore_dependant_next(struct msy_cstore *store,
+                                          const struct msy_content_root *root,
+                                          struct msy_cstore_link *link);
+/* Gives the targets of those links files of their own, which takes as long as copying them. Returns
+ * E_STORE_FULL if there is no room for one that must stay. Erasing calls this by itself. */
+meshsync_status msy_cstore_free_dependants(struct msy_cstore *store,
+                                           const struct msy_content_root *root);
+
+/* For the store itself. */
+
+/* A patch must be smaller than this. */
+static inline uint64_t msy_cs_worthwhile_bytes(uint64_t plain_bytes)
+{
+    return plain_bytes - plain_bytes / 10;
+}
+/* Like msy_cstore_link_build_new(), for a patch that will replace the target's file. */
+meshsync_status msy_cs_link_build_own_new(struct msy_cstore *store,
+                                          const struct msy_cstore_link *link,
+                                          struct msy_cstore_link_job **job);
+/* Gives a local content a complete file in the store, unless it has one. An own link stays. The job
+ * fails with E_NOT_FOUND if a chunk is absent or damaged. */
+meshsync_status msy_cs_link_copy_new(struct msy_cstore *store, const struct msy_content_root *root,
+                                     struct msy_cstore_link_job **job);
+
 #endif

@@ -7,7 +7,9 @@
 #include <unistd.h>
 
 #include "content_store/clusters.h"
+#include "content_store/decoders.h"
 #include "content_store/format.h"
+#include "content_store/patcher.h"
 #include "content_store/recover.h"
 #include "content_store/unshare.h"
 #include "fs/fs.h"
@@ -185,6 +187,7 @@ static meshsync_status open_store(const struct msy_cstore_options *options, bool
     }
     *store = (struct msy_cstore){.options = *options,
                                  .dir_fd = -1,
+                                 .writes_patches = msy_patch_is_enabled(),
                                  .disk = {options->disk, -1, MSY_CS_PART},
                                  .sync_lock = PTHREAD_MUTEX_INITIALIZER,
                                  .lock = PTHREAD_MUTEX_INITIALIZER};
@@ -238,6 +241,8 @@ void msy_cstore_abandon(struct msy_cstore *store)
     if (store == NULL) {
         return;
     }
+    msy_cs_patcher_close(store);
+    msy_cs_decoders_release(store);
     if (store->has_flusher) {
         (void)pthread_join(store->flusher, NULL);
     }

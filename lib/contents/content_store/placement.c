@@ -252,6 +252,13 @@ void msy_cs_drop_bytes(struct msy_cstore *store, struct msy_cs_record *record)
         msy_cs_detach(store, record);
     }
     msy_cs_drop_pieces(store, record);
+    record->is.flags &= ~(uint64_t)MSY_CS_PATCHED;
+}
+
+void msy_cs_forget_link_ranges(struct msy_cstore *store, struct msy_cs_record *record)
+{
+    (void)msy_cs_range_set(store, record, (struct msy_cstore_range){0, record->root.size}, false);
+    record->is.flags |= MSY_CS_DAMAGED;
 }
 
 meshsync_bytes msy_cs_list_key(const struct msy_cs_record *record,

@@ -46,6 +46,8 @@ void msy_cs_detach(struct msy_cstore *store, struct msy_cs_record *record);
 /* Likewise for the pieces. */
 void msy_cs_drop_pieces(struct msy_cstore *store, struct msy_cs_record *record);
 void msy_cs_drop_bytes(struct msy_cstore *store, struct msy_cs_record *record);
+/* Marks all bytes of a patched content as absent. Reads reinstate those that its link yields. */
+void msy_cs_forget_link_ranges(struct msy_cstore *store, struct msy_cs_record *record);
 /* Stores a list node, unless the content has it. */
 void msy_cs_put_list(struct msy_cstore *store, struct msy_cs_record *record,
                      const uint8_t hash[MSY_CONTENT_ID_BYTES], meshsync_bytes node);

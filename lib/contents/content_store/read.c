@@ -9,6 +9,7 @@
 #include "base/interrupt.h"
 #include "content_store/cold_index.h"
 #include "content_store/copies.h"
+#include "content_store/patched.h"
 #include "content_store/pieces.h"
 #include "fs/fs.h"
 #include "system/clock.h"
@@ -32,8 +33,9 @@ struct read_span {
     size_t lengths[READ_CHUNKS_MAX];
     uint8_t hashes[READ_CHUNKS_MAX][MSY_CONTENT_ID_BYTES];
     bool is_damaged[READ_CHUNKS_MAX];
-    uint64_t damaged_bytes; /* Accumulates over reads. */
-    bool has_extents;       /* The cold tier may have what the last read lacked. */
+    uint64_t damaged_bytes;         /* Accumulates over reads. */
+    struct msy_cs_decoder *decoder; /* Only a reader keeps one. */
+    bool has_extents;               /* The cold tier may have what the last read lacked. */
 };
 
 struct msy_cstore_reader {
@@ -78,16 +80,30 @@ static int read_open_own(struct msy_cstore *store, const struct msy_cs_record *r
                          struct msy_cs_file *file)
 {
     *file = (struct msy_cs_file){.fd = -1};
-    return msy_cs_is_split(&record->is)
+    return msy_cs_is_split(&record->is) || msy_cs_is_patched(&record->is)
                ? 0
                : msy_cs_file_open(&store->disk, record->is.file, MSY_CS_READ, file);
 }
 
-/* Returns ESTALE if pieces were released meanwhile, whose places may have read as zeros. */
+static int read_patched(struct msy_cstore *store, const struct msy_content_root *root,
+                        struct read_span *span)
+{
+    const struct msy_cstore_range range = {span->offset, span->offset + span->len};
+    const int result =
+        read_check(span, msy_cs_patched_read(store, root, span->count > 0 ? &span->decoder : NULL,
+                                             range, span->data));
+    return result == EBADMSG ? msy_cs_patched_failed(root, &span->decoder, result) : result;
+}
+
+/* Returns ESTALE if links have changed meanwhile, or pieces were released, whose places may have
+ * read as zeros. */
 static int read_own(struct msy_cstore *store, const struct msy_cs_record *record,
                     const struct msy_cs_file *file, struct read_span *span)
 {
     struct msy_cstore_info info;
+    if (msy_cs_is_patched(&record->is)) {
+        return read_patched(store, &record->root, span);
+    }
     if (!msy_cs_is_split(&record->is)) {
         return read_from(msy_cs_region_of(store, record, file), span);
     }
@@ -136,6 +152,10 @@ static meshsync_status read_drop(struct msy_cstore *store, const struct msy_cs_r
     }
     const meshsync_status status = msy_cs_end(store);
     span->damaged_bytes += store->options.read_only ? span->len : 0;
+    if (msy_cs_is_patched(&seen->is)) {
+        msy_cs_patched_diagnose(store, &seen->root,
+                                (struct msy_cstore_range){span->offset, span->offset + span->len});
+    }
     msy_cs_report_damage(store, &seen->root);
     return status == MESHSYNC_OK || store->options.read_only ? MESHSYNC_E_NOT_FOUND : status;
 }
@@ -197,6 +217,13 @@ static meshsync_status read_salvage(struct msy_cstore *store, const struct msy_c
     const bool is_intact =
         read_open_own(store, seen, &file) == 0 && read_own(store, seen, &file, span) == 0;
     msy_cs_file_close(&file);
+    if (!is_intact && seen->is.file != 0 && (seen->is.flags & MSY_CS_PATCHED) != 0 &&
+        read_patched(store, &seen->root, span) == 0) {
+        return store->options.read_only
+                   ? MESHSYNC_OK
+                   : msy_cstore_write(store, &seen->root, span->offset,
+                                      msy_bytes(span->data, span->len), 1, NULL);
+    }
     if (!is_intact) {
         return MESHSYNC_E_NOT_FOUND;
     }
@@ -205,7 +232,7 @@ static meshsync_status read_salvage(struct msy_cstore *store, const struct msy_c
     if (record.is.file == seen->is.file && record.is.offset == seen->is.offset &&
         msy_cs_has_bytes(&record.is)) {
         const uint64_t gained = msy_cs_range_set(store, &record, range, true);
-        const bool is_counted = msy_cs_is_split(&record.is) || msy_cs_is_pack(record.is.file) ||
+        const bool is_counted = record.is.file == 0 || msy_cs_is_pack(record.is.file) ||
                                 msy_cs_is_zero(msy_bytes(span->data, span->len));
         record.is.disk_bytes += is_counted ? 0 : gained;
         msy_cs_mark_dirty(store, record.is.file);
@@ -229,7 +256,7 @@ static meshsync_status read_span(struct msy_cstore *store, const struct msy_cont
         status = read_open(store, &record, range, &file, &result);
         result =
             status == MESHSYNC_OK && result == 0 ? read_own(store, &record, &file, span) : result;
-    } while (result == ESTALE && msy_cs_is_split(&record.is) && ++lookups < READ_LOOKUPS_MAX);
+    } while (result == ESTALE && record.is.file == 0 && ++lookups < READ_LOOKUPS_MAX);
     if (status == MESHSYNC_OK) {
         const bool is_damage = result == EBADMSG || result == ENODATA || result == EIO;
         status = result == ENOENT || (is_damage && span->count > 0)
@@ -285,21 +312,35 @@ uint32_t msy_cstore_raw_reads(struct msy_cstore *store, const struct msy_content
     return root != NULL ? store->raw_reads[root->id[0]] : store->all_raw_reads;
 }
 
+static meshsync_status read_unverified(struct msy_cstore *store,
+                                       const struct msy_content_root *root, struct read_span *span)
+{
+    if (span->offset > root->size || span->len > root->size - span->offset) {
+        return MESHSYNC_E_INVALID;
+    }
+    meshsync_status status = span->len > 0 ? read_span(store, root, span) : MESHSYNC_OK;
+    if (status == MESHSYNC_E_IO) { /* Only verification knows which chunks to drop. */
+        const struct msy_cstore_range range = {span->offset, span->offset + span->len};
+        status = msy_cstore_verify(store, root, &range, NULL);
+        status = status == MESHSYNC_OK ? read_span(store, root, span) : status;
+    }
+    return status;
+}
+
+meshsync_status msy_cs_read_local(struct msy_cstore *store, const struct msy_content_root *root,
+                                  uint64_t offset, void *buffer, size_t len)
+{
+    return read_unverified(store, root,
+                           &(struct read_span){.offset = offset, .data = buffer, .len = len});
+}
+
 meshsync_status msy_cstore_read_raw(struct msy_cstore *store, const struct msy_content_root *root,
                                     uint64_t offset, void *buffer, size_t len)
 {
     struct read_span span = {.offset = offset, .data = buffer, .len = len};
-    if (offset > root->size || len > root->size - offset) {
-        return MESHSYNC_E_INVALID;
-    }
     store->raw_reads[root->id[0]]++;
     store->all_raw_reads++;
-    meshsync_status status = len > 0 ? read_span(store, root, &span) : MESHSYNC_OK;
-    if (status == MESHSYNC_E_IO) { /* Only verification knows which chunks to drop. */
-        const struct msy_cstore_range range = {offset, offset + len};
-        status = msy_cstore_verify(store, root, &range, NULL);
-        status = status == MESHSYNC_OK ? read_span(store, root, &span) : status;
-    }
+    const meshsync_status status = read_unverified(store, root, &span);
     return status == MESHSYNC_E_NOT_FOUND && span.has_extents ? read_cold(store, root, &span, false)
                                                               : status;
 }
@@ -329,8 +370,14 @@ void msy_cstore_reader_free(struct msy_cstore_reader *reader)
         msy_cstore_release(reader->store, &reader->root);
         msy_tree_cursor_fini(&reader->tree.cursor);
         msy_buf_fini(&reader->verified);
+        msy_cs_decoder_free(reader->span.decoder);
         msy_free(reader->store->options.alloc, reader, sizeof *reader);
     }
+}
+
+void msy_cs_reader_forget(struct msy_cstore_reader *reader)
+{
+    msy_buf_reset(&reader->verified);
 }
 
 void msy_cstore_reader_await(struct msy_cstore_reader *reader,

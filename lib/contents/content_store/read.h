@@ -12,5 +12,10 @@ meshsync_status msy_cs_check_local(struct msy_cstore *store, const struct msy_co
  * in `buffer` itself. The buffer's bytes from *got on are unverified. */
 meshsync_status msy_cstore_read_part(struct msy_cstore_reader *reader, uint64_t offset,
                                      void *buffer, size_t len, size_t *got);
+/* Like msy_cstore_read_raw(), but does not read the cold tier, and is not counted. */
+meshsync_status msy_cs_read_local(struct msy_cstore *store, const struct msy_content_root *root,
+                                  uint64_t offset, void *buffer, size_t len);
+/* Empties the reader's buffer of verified chunks. */
+void msy_cs_reader_forget(struct msy_cstore_reader *reader);
 
 #endif

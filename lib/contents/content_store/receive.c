@@ -5,6 +5,7 @@
 
 #include "content_store/budget.h"
 #include "content_store/cold_index.h"
+#include "content_store/patched.h"
 #include "content_store/pieces.h"
 #include "system/thread.h"
 
@@ -194,6 +195,7 @@ static meshsync_status receive_range(struct msy_cstore *store, const struct msy_
 {
     struct msy_cs_record record;
     struct msy_cstore_range stored;
+    bool was_patched = false;
     const uint64_t bytes = chunks.len > 0 ? range.end - range.first : 0;
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
@@ -208,8 +210,20 @@ static meshsync_status receive_range(struct msy_cstore *store, const struct msy_
             (void)msy_cs_range_set(store, &record, range, true);
             msy_cs_save(store, &record);
         } else {
+            was_patched = msy_cs_is_patched(&record.is);
+            if (was_patched) {
+                msy_cs_forget_link_ranges(store, &record);
+            }
             receive_fill(store, &record, range, chunks);
         }
+    }
+    /* The new file also needs the chunks that the damaged link still yields. */
+    if (was_patched && msy_cs_ok(store)) {
+        (void)msy_cs_end(store);
+        const meshsync_status status = msy_cs_patched_salvage(store, root);
+        msy_cs_begin(store);
+        (void)msy_cs_check(store, status);
+        msy_cs_load(store, root, &record);
     }
     if (is_complete != NULL) {
         *is_complete = msy_cs_ok(store) && msy_cs_is_complete(&record);
@@ -277,6 +291,7 @@ meshsync_status msy_cstore_remnant_put(struct msy_cstore *store,
     if (bytes.len > 0) {
         receive_make_room(store, &record, receive_room(store, &record, chunks.end - chunks.first));
         if (msy_cs_ok(store) && record.is.copies == 0 && !msy_cs_is_split(&record.is) &&
+            !msy_cs_is_patched(&record.is) &&
             (!msy_cs_range_find(store, &record, chunks.first, &stored) ||
              stored.first >= chunks.end)) {
             receive_put_remnant(store, &record, chunks, bytes);
@@ -320,7 +335,8 @@ meshsync_status msy_cstore_remnant_get(struct msy_cstore *store,
 static bool receive_is_cacheable(const struct msy_cs_record *record)
 {
     return msy_cs_is_uploaded(&record->is) && !msy_cs_is_local(record) &&
-           !msy_cs_is_split(&record->is) && record->is.position == 0;
+           !msy_cs_is_split(&record->is) && !msy_cs_is_patched(&record->is) &&
+           record->is.position == 0;
 }
 
 /* Moves an offset back to the start of its chunk. */

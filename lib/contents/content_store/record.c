@@ -4,6 +4,8 @@
 
 #include "base/dynamic_array.h"
 #include "content_store/clusters.h"
+#include "content_store/link_rows.h"
+#include "content_store/patch_candidates.h"
 #include "content_store/pieces.h"
 
 /* One operation updates the rows of all pieces of a content. */
@@ -31,13 +33,23 @@ static enum msy_cs_tier record_tier(const struct msy_cs_fields *fields)
 {
     const uint64_t transient = MSY_CS_TRANSIENT | MSY_CS_WAS_READ;
     if (!msy_cs_has_bytes(fields) || fields->pins > 0 || fields->position != 0 ||
-        msy_cs_is_passing(fields)) {
+        msy_cs_is_passing(fields) || (fields->flags & MSY_CS_FIRM) != 0) {
         return MSY_CS_TIERS;
     }
     if ((fields->flags & MSY_CSTORE_KEEP) != 0 && !msy_cs_is_uploaded(fields)) {
         return (fields->flags & MSY_CSTORE_EXPENDABLE) != 0 ? MSY_CS_TIER_REPLACED : MSY_CS_TIERS;
     }
     return (fields->flags & transient) == transient ? MSY_CS_TIER_TRANSIENT : MSY_CS_TIER_CACHE;
+}
+
+bool msy_cs_must_stay(const struct msy_cs_fields *fields)
+{
+    return record_tier(fields) == MSY_CS_TIERS;
+}
+
+static bool record_is_only_patch(const struct msy_cs_fields *fields)
+{
+    return (fields->flags & MSY_CS_IS_PATCH) != 0 && fields->uses == 0;
 }
 
 static uint64_t record_unsent_bytes(const struct msy_cs_fields *fields, uint64_t size)
@@ -64,8 +76,9 @@ static void record_count(struct msy_cs_meta *meta, const struct msy_cs_fields *f
 {
     const bool is_kept = (fields->flags & MSY_CSTORE_KEEP) != 0;
     const uint64_t disk_bytes = msy_cs_is_passing(fields) ? 0 : sign * fields->disk_bytes;
-    if ((msy_cs_has_bytes(fields) && fields->stored_bytes == size) || fields->copies > 0 ||
-        (fields->flags & MSY_CS_COLD) != 0) {
+    const bool is_complete = (msy_cs_has_bytes(fields) && fields->stored_bytes == size) ||
+                             fields->copies > 0 || (fields->flags & MSY_CS_COLD) != 0;
+    if (is_complete && !record_is_only_patch(fields)) {
         meta->complete_count += sign;
         meta->complete_bytes += sign * size;
     }
@@ -76,7 +89,7 @@ static void record_count(struct msy_cs_meta *meta, const struct msy_cs_fields *f
         meta->missing_count += is_kept ? sign : 0;
         meta->missing_bytes += is_kept ? lacking : 0;
     }
-    if (!is_kept && fields->pins == 0) {
+    if (!is_kept && fields->pins == 0 && (fields->flags & MSY_CS_NEEDED) == 0) {
         meta->cached_bytes += disk_bytes;
         meta->unread_bytes += (fields->flags & MSY_CS_WAS_READ) == 0 ? disk_bytes : 0;
     }
@@ -93,7 +106,7 @@ bool msy_cs_eviction_key(const struct msy_cs_fields *fields, struct msy_cs_key *
     msy_cs_key_init(key, MSY_CS_EVICTION);
     key->data[key->len++] = (uint8_t)(tier + (msy_cs_is_split(fields) ? MSY_CS_TIER_SPLIT : 0));
     msy_cs_key_add_number(key, fields->recency);
-    return tier != MSY_CS_TIERS;
+    return tier != MSY_CS_TIERS && (fields->flags & MSY_CS_NEEDED) == 0;
 }
 
 /* A live or pinned content keeps a file that programs can map, unless a folder has one. */
@@ -102,7 +115,8 @@ bool msy_cs_may_split(const struct msy_cs_fields *fields, uint64_t size)
     const uint64_t flags = fields->flags;
     const bool is_stored = fields->file != 0 && fields->stored_bytes == size;
     if (size < MSY_CSTORE_SPLIT_BYTES_MIN || size > RECORD_SPLIT_BYTES_MAX || fields->uses == 0 ||
-        fields->pins > 0 || (flags & (MSY_CS_SPLIT | MSY_CS_JOINED | MSY_CS_COLD)) != 0 ||
+        fields->pins > 0 ||
+        (flags & (MSY_CS_SPLIT | MSY_CS_JOINED | MSY_CS_COLD | MSY_CS_PATCHED)) != 0 ||
         msy_cs_is_passing(fields)) {
         return false;
     }
@@ -186,7 +200,7 @@ meshsync_status msy_cstore_losses(struct msy_cstore *store, uint64_t *losses)
     return msy_cs_end(store);
 }
 
-void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
+static void record_write(struct msy_cstore *store, struct msy_cs_record *record)
 {
     const struct msy_cs_fields *is = &record->is;
     struct msy_cs_key key;
@@ -199,8 +213,10 @@ void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
     if (memcmp(is, &record->was, sizeof *is) == 0) {
         return;
     }
-    if (msy_cs_may_split(is, record->root.size) &&
-        !msy_cs_may_split(&record->was, record->root.size)) {
+    if (store->writes_patches) {
+        msy_cs_propose_patch(store, record);
+    } else if (msy_cs_may_split(is, record->root.size) &&
+               !msy_cs_may_split(&record->was, record->root.size)) {
         msy_cs_propose_split(store, &record->root);
     }
     if ((is->flags & MSY_CS_HAS_PIECES) != 0) {
@@ -208,6 +224,7 @@ void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
     }
     if (record_tier(is) != record_tier(&record->was) ||
         msy_cs_is_split(is) != msy_cs_is_split(&record->was) ||
+        ((is->flags ^ record->was.flags) & MSY_CS_NEEDED) != 0 ||
         is->recency != record->was.recency) {
         uint8_t root[MSY_CS_ROOT_BYTES];
         msy_cs_root_encode(&record->root, root);
@@ -235,6 +252,19 @@ void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
         msy_cs_put_numbers(store, msy_cs_bytes(&key), &row, sizeof row);
     }
     record->was = *is;
+}
+
+void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
+{
+    const uint64_t links = MSY_CS_PATCHED | MSY_CS_IS_PATCH | MSY_CS_LINKED | MSY_CS_JUDGED;
+    if (((record->is.flags | record->was.flags) & links) == 0) {
+        record_write(store, record);
+        return;
+    }
+    const struct msy_cs_fields was = record->was;
+    msy_cs_links_prepare(record);
+    record_write(store, record);
+    msy_cs_links_follow(store, record, &was);
 }
 
 void msy_cs_refresh(struct msy_cstore *store, struct msy_cs_record *record)
@@ -389,11 +419,13 @@ static void record_describe(const struct msy_cstore *store, const struct msy_cs_
                             struct msy_cstore_info *info)
 {
     const struct msy_cs_fields *is = &record->is;
+    const bool is_shared = msy_cs_is_split(is) || msy_cs_is_patched(is);
+    const bool is_needed = (is->flags & MSY_CS_NEEDED) != 0;
     *info = (struct msy_cstore_info){
         .root = record->root,
         .present_bytes = msy_cs_is_complete(record) ? record->root.size : is->stored_bytes,
         .local_bytes = is->copies > 0 ? record->root.size : is->stored_bytes,
-        .disk_bytes = msy_cs_is_split(is) ? record->root.size : is->disk_bytes,
+        .disk_bytes = is_shared ? record->root.size : is->disk_bytes,
         .added_ms = is->adds > 0 ? is->added_ms : 0,
         .touched_ms = is->touched_ms,
         .flags = (uint32_t)is->flags & MSY_CS_PUBLIC_FLAGS,
@@ -411,7 +443,9 @@ static void record_describe(const struct msy_cstore *store, const struct msy_cs_
         .is_tentative = (is->flags & MSY_CS_TENTATIVE) != 0,
         .has_lost_add = (is->flags & MSY_CS_LOST_ADD) != 0,
         .was_replaced = is->uses > is->live_uses,
-        .is_split = msy_cs_is_split(is),
+        .is_split = is_shared || (is_needed && msy_cs_is_stored(record)),
+        .is_needed = is_needed,
+        .is_patch = record_is_only_patch(is),
         .is_old =
             (is->flags & MSY_CS_OLD) != 0 && msy_cs_now(store) < is->touched_ms + MSY_CSTORE_OLD_MS,
         .was_given = (is->flags & MSY_CS_GIVEN) != 0 &&
@@ -468,7 +502,8 @@ static meshsync_status record_find(struct msy_cstore *store, const uint8_t id[MS
     memcpy(record.root.id, id, sizeof record.root.id);
     msy_cs_begin(store);
     while (!confirmed && msy_cs_record_next(store, MSY_CONTENT_ID_BYTES, &record)) {
-        if (is_local ? msy_cs_is_local(&record) : record.is.uses > 0) {
+        if (is_local ? msy_cs_is_local(&record) && !record_is_only_patch(&record.is)
+                     : record.is.uses > 0) {
             record_describe(store, &record, info);
             found = true;
             confirmed = info->present_bytes > 0 || record.is.lists != 0;

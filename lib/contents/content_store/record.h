@@ -15,6 +15,8 @@ enum {
     MSY_CS_ERASED = 1 << 11,    /* Refuses a folder's file, and a running transfer's chunks. */
     MSY_CS_TENTATIVE = 1 << 12, /* See struct msy_cstore_info for these two. */
     MSY_CS_LOST_ADD = 1 << 13,
+    MSY_CS_PATCHED = 1 << 18,    /* It has an own link. See content_store/link_rows.h. */
+    MSY_CS_IS_PATCH = 1 << 19,   /* It is the patch of a link. */
     MSY_CS_HAS_PIECES = 1 << 20, /* Some segments exist. */
     MSY_CS_SPLIT = 1 << 21,      /* All exist, and they take the place of a file. */
     /* In the row, this replaces the full `stored_bytes` of a split content. Release 0.3 thus takes
@@ -33,6 +35,10 @@ enum {
     MSY_CS_UNSENT = 1 << 27, /* Listed for upload. Saving the record sets and clears this. */
     MSY_CS_RENEWED = 1 << 28 /* Cold, but written again. It is unsent until its objects are seen. */
 };
+#define MSY_CS_LINKED (UINT64_C(1) << 31) /* It is the base or the patch of an own link, */
+#define MSY_CS_NEEDED (UINT64_C(1) << 32) /* whose target depends on it, */
+#define MSY_CS_FIRM (UINT64_C(1) << 33)   /* and cannot be evicted. */
+#define MSY_CS_JUDGED (UINT64_C(1) << 34) /* A base has been sought for it. */
 /* The order of eviction. */
 enum msy_cs_tier { MSY_CS_TIER_TRANSIENT, MSY_CS_TIER_CACHE, MSY_CS_TIER_REPLACED, MSY_CS_TIERS };
 /* Added to the tier of a split content, which release 0.3 must not evict. */
@@ -74,7 +80,7 @@ static inline bool msy_cs_is_cache(const struct msy_cs_fields *fields)
 /* True if a user's file may be the only copy. */
 static inline bool msy_cs_may_leave(const struct msy_cs_fields *fields)
 {
-    return fields->pins == 0 && (fields->flags & MSY_CSTORE_OWN_COPY) == 0;
+    return fields->pins == 0 && (fields->flags & (MSY_CSTORE_OWN_COPY | MSY_CS_NEEDED)) == 0;
 }
 /* Forgets a borrowed file, which a killed process may have left registered. */
 void msy_cs_end_loan(struct msy_cstore *store, struct msy_cs_record *record);
@@ -87,7 +93,9 @@ void msy_cs_release(struct msy_cstore *store, const struct msy_content_root *roo
 bool msy_cs_is_held(const struct msy_cstore *store, const struct msy_content_root *root);
 bool msy_cs_is_new(const struct msy_cstore *store, const struct msy_cs_record *record);
 
-/* Returns false if the content cannot be evicted. */
+/* False if eviction can free the content's bytes, if need be after those of its dependants. */
+bool msy_cs_must_stay(const struct msy_cs_fields *fields);
+/* Returns false if the content cannot be evicted now. */
 bool msy_cs_eviction_key(const struct msy_cs_fields *fields, struct msy_cs_key *key);
 bool msy_cs_may_split(const struct msy_cs_fields *fields, uint64_t size);
 void msy_cs_propose_split(struct msy_cstore *store, const struct msy_content_root *root);
@@ -96,9 +104,23 @@ static inline bool msy_cs_is_split(const struct msy_cs_fields *fields)
 {
     return fields->file == 0 && (fields->flags & MSY_CS_SPLIT) != 0;
 }
+/* True if its present ranges are those that its own link yields. */
+static inline bool msy_cs_is_patched(const struct msy_cs_fields *fields)
+{
+    return fields->file == 0 && (fields->flags & MSY_CS_PATCHED) != 0;
+}
 static inline bool msy_cs_has_bytes(const struct msy_cs_fields *fields)
 {
-    return fields->file != 0 || msy_cs_is_split(fields);
+    return fields->file != 0 || (fields->flags & (MSY_CS_SPLIT | MSY_CS_PATCHED)) != 0;
+}
+static inline bool msy_cs_has_file(const struct msy_cs_fields *fields, uint64_t size)
+{
+    return fields->file != 0 && fields->stored_bytes == size;
+}
+/* True if the content is only in a folder's .meshsync/old. */
+static inline bool msy_cs_is_old_file(const struct msy_cs_fields *fields)
+{
+    return !msy_cs_has_bytes(fields) && fields->copies > 0 && (fields->flags & MSY_CS_OLD) != 0;
 }
 static inline bool msy_cs_is_stored(const struct msy_cs_record *record)
 {

@@ -8,6 +8,7 @@
 
 #include "content_store/copies.h"
 #include "content_store/ingest.h"
+#include "content_store/link_rebuild.h"
 #include "content_store/pieces.h"
 #include "content_store/split.h"
 #include "fs/fs.h"
@@ -208,6 +209,9 @@ static meshsync_status recover_files(struct msy_cstore *store, meshsync_bytes fi
         status = status == MESHSYNC_OK ? recover_unindexed(store, number) : status;
     }
     status = status == MESHSYNC_OK ? msy_cs_recover_splits(store, rebuilds) : status;
+    if (status == MESHSYNC_OK && rebuilds && store->has_patch_format) {
+        status = msy_cs_rebuild_links(store);
+    }
     for (struct msy_content_root root = {.size = 0}; status == MESHSYNC_OK;) {
         status = recover_split(store, files, &root);
     }

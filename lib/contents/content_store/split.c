@@ -298,7 +298,7 @@ meshsync_status msy_cstore_split(struct msy_cstore *store, struct msy_content_ro
         msy_cs_begin(store);
         (void)msy_cs_check(store, split_next(store, MSY_CS_CANDIDATES, &record) ? MESHSYNC_OK
                                                                                 : MESHSYNC_E_END);
-        const bool may = msy_cs_may_split(&record.is, root->size);
+        const bool may = !store->writes_patches && msy_cs_may_split(&record.is, root->size);
         const uint64_t offset = msy_cs_split_get(store, root).bytes;
         meshsync_status status = msy_cs_end(store);
         if (status != MESHSYNC_OK) {

@@ -292,6 +292,40 @@ size_t msy_cs_relatives(struct msy_cstore *store, const struct msy_content_root 
     return count;
 }
 
+bool msy_cs_first_use(struct msy_cstore *store, const struct msy_content_root *root,
+                      struct msy_cstore_use *use)
+{
+    struct msy_store_row row = {0};
+    struct uses_place at;
+    return uses_next_place(store, root, &row, use, &at);
+}
+
+bool msy_cs_previous_version(struct msy_cstore *store, const struct msy_content_root *root,
+                             bool (*accepts)(const struct msy_cs_record *record),
+                             struct msy_content_root *previous)
+{
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    struct msy_store_row place = {0};
+    struct uses_place at;
+    for (int i = 0; i < USES_BASES_MAX && uses_next_place(store, root, &place, &use, &at); i++) {
+        struct msy_cs_key key;
+        /* The versions that were replaced at the same time count too, but not the live ones. */
+        struct msy_store_row row = {
+            .key = uses_place_key(&at, use.replaced_ms != 0 ? use.replaced_ms : UINT64_MAX, NULL,
+                                  &key)};
+        for (int j = 0; j < USES_BASES_MAX && msy_cs_next(store, msy_cs_bytes(&at.prefix), &row);
+             j++) {
+            struct msy_cs_record record;
+            msy_cs_tail_root(store, row.key, previous);
+            msy_cs_load(store, previous, &record);
+            if (!msy_cs_root_equal(previous, root) && accepts(&record)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 bool msy_cs_is_last_version(struct msy_cstore *store, const struct msy_content_root *root)
 {
     struct msy_cstore_use use = {.replaced_ms = 0};

@@ -4,6 +4,7 @@
 
 #include "content_store/cold_index.h"
 #include "content_store/deleted.h"
+#include "content_store/links.h"
 #include "files/collect_retention.h"
 #include "files/files.h"
 #include "files/follower.h"
@@ -27,6 +28,7 @@ struct msy_collector {
     struct msy_content_root passed, noted; /* Positions among all contents, and the noted ones. */
     uint64_t secured_bytes;                /* Read for hand-overs since the last step. */
     bool has_warned;
+    bool is_patching;  /* The store has work left that need not wait. */
     uint32_t policies; /* A checksum of the history policies. */
 
     bool is_copying;
@@ -256,6 +258,10 @@ static meshsync_status collect_remove(struct collect_slice *slice,
     if (before->has_extents && !collect_may_remove_cold(slice, before)) {
         return MESHSYNC_OK;
     }
+    /* A rebuilt index has taken it for an added file, which backups and cold tiers would copy. */
+    if (before->is_patch && before->is_needed) {
+        return msy_cstore_set_flags(own->store, &before->root, 0, MSY_CSTORE_KEEP);
+    }
     /* A recovered content delays erasures, so a folder that has only read it must not keep it. */
     const bool must_destroy = before->is_found && before->is_tentative && !before->is_held;
     meshsync_status status = must_destroy && slice->destroy != NULL
@@ -270,7 +276,7 @@ static meshsync_status collect_remove(struct collect_slice *slice,
         slice->removed_bytes += before->present_bytes;
         return MESHSYNC_OK;
     }
-    if (info.is_live || info.is_held || info.has_copies || info.is_complete) {
+    if (info.is_live || info.is_held || info.has_copies || info.is_complete || info.is_needed) {
         return MESHSYNC_OK;
     }
     status = msy_policy_is_tagged(own, &info.root, &is_tagged);
@@ -349,6 +355,28 @@ static meshsync_status collect_review(struct collect_slice *slice,
                                            : collect_remove(slice, info);
 }
 
+/* A base that was due for removal has had to stay for its dependant, and need not wait for the next
+ * pass once that has gone. */
+static meshsync_status collect_review_lineage(struct collect_slice *slice,
+                                              const struct msy_cstore_info *newest)
+{
+    struct msy_cstore *store = slice->own->store;
+    struct msy_cstore_info info = *newest;
+    struct msy_cstore_link link;
+    meshsync_status status = MESHSYNC_OK;
+    for (int i = 0; i <= MSY_PATCH_CHAIN_MAX && status == MESHSYNC_OK; i++) {
+        const uint64_t removed_count = slice->removed_count;
+        const bool has_base =
+            info.is_split && msy_cstore_own_link(store, &info.root, &link) == MESHSYNC_OK;
+        status = collect_review(slice, &info);
+        if (status != MESHSYNC_OK || !has_base || slice->removed_count == removed_count) {
+            return status == MESHSYNC_E_BUSY && i > 0 ? MESHSYNC_OK : status;
+        }
+        status = msy_cstore_info(store, &link.base, &info);
+    }
+    return status;
+}
+
 static meshsync_status collect_begin(struct collect_slice *slice)
 {
     struct msy_files_space *own = slice->own;
@@ -382,7 +410,7 @@ static meshsync_status collect_pass(struct collect_slice *slice, struct msy_cont
     while (status == MESHSYNC_OK && collect_has_time(slice) &&
            (status = msy_cstore_next(slice->own->store, &info)) == MESHSYNC_OK) {
         *position = info.root;
-        status = collect_review(slice, &info);
+        status = collect_review_lineage(slice, &info);
         status = status == MESHSYNC_E_BUSY ? msy_policy_list_review(slice->own, position) : status;
     }
     return status == MESHSYNC_E_END ? msy_cstore_compact(slice->own->store, compacts_all) : status;
@@ -399,7 +427,7 @@ static meshsync_status collect_noted(struct collect_slice *slice)
         struct msy_cstore_info info;
         uint8_t key[MSY_ROOT_BYTES];
         status = msy_cstore_info(own->store, root, &info);
-        status = status == MESHSYNC_OK ? collect_review(slice, &info) : status;
+        status = status == MESHSYNC_OK ? collect_review_lineage(slice, &info) : status;
         status = status == MESHSYNC_OK
                      ? msy_files_row_delete(own, MSY_ROW_REVIEW, msy_root_write(root, key))
                      : status;
@@ -478,7 +506,12 @@ bool msy_collect_is_idle(const struct msy_files_space *own)
 static meshsync_status collect_split(struct msy_files_space *own, uint64_t *due_ms)
 {
     struct msy_content_root finished;
-    const meshsync_status status = msy_cstore_split(own->store, &finished);
+    meshsync_status status = msy_cstore_patch_step(own->store, &finished);
+    if (own->collector->is_patching && status != MESHSYNC_OK) {
+        own->files->has_news = true;
+    }
+    own->collector->is_patching = status == MESHSYNC_OK;
+    status = status == MESHSYNC_E_END ? msy_cstore_split(own->store, &finished) : status;
     if (finished.size > 0 && msy_folder_hooks.completed != NULL) {
         msy_folder_hooks.completed(own->space, &finished);
     }
@@ -545,6 +578,18 @@ void msy_collect_settle(struct msy_files_space *own)
         status = msy_files_await(own, deadline_ms);
     }
     msy_files_end_turn(own->files);
+}
+
+meshsync_status msy_collect_await_patches(struct msy_files_space *own, uint64_t deadline_ms)
+{
+    const struct msy_files_outcome *last = &own->outcomes[MSY_FILES_COLLECT];
+    meshsync_status status = msy_follower_await(own, deadline_ms);
+    own->collector->is_patching = true; /* Until the next step knows better. */
+    msy_files_wake_space(own);
+    while (status == MESHSYNC_OK && own->collector->is_patching && last->status == MESHSYNC_OK) {
+        status = msy_files_await(own, deadline_ms);
+    }
+    return status;
 }
 
 meshsync_status msy_collect_clean(struct msy_files_space *own, uint64_t flags,

@@ -16,6 +16,9 @@ meshsync_status msy_collect_step(struct msy_files_space *own, uint64_t *due_ms);
 bool msy_collect_is_idle(const struct msy_files_space *own);
 /* Waits briefly until the contents that were replaced so far can be evicted. Takes the turn. */
 void msy_collect_settle(struct msy_files_space *own);
+/* Waits until the contents that were committed so far are patched, unless they are open. Returns
+ * E_TIMEOUT at the deadline. The caller has the turn. */
+meshsync_status msy_collect_await_patches(struct msy_files_space *own, uint64_t deadline_ms);
 /* The type of msy_eraser_destroy(), which is in a layer above the collector. */
 typedef meshsync_status (*msy_collect_destroy_fn)(struct msy_files_space *own,
                                                   const struct msy_content_root *root,

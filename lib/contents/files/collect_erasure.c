@@ -8,6 +8,7 @@
 #include "api/feed.h"
 #include "base/path_encoding.h"
 #include "content_store/cold_index.h"
+#include "content_store/links.h"
 #include "files/collect_retention.h"
 #include "files/commit_gate.h"
 #include "files/follower.h"
@@ -455,6 +456,39 @@ meshsync_status msy_eraser_review_spared(struct msy_files_space *own, bool is_fo
 }
 
 static meshsync_status eraser_review(struct msy_files_space *own, struct msy_store_txn *txn,
+                                     const struct msy_cstore_info *info);
+
+/* Gives the dependants of a base files of their own, which must not hold up commits at the gate.
+ * Those that are erased too go first, so that they are not copied in vain. */
+/* NOLINTNEXTLINE(misc-no-recursion): a lineage has at most 30 links. */
+static meshsync_status eraser_free_base(struct msy_files_space *own, struct msy_store_txn *txn,
+                                        const struct msy_content_root *root)
+{
+    struct msy_cstore_link link = {.is_verified = false};
+    struct msy_cstore_info info;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_cstore_dependant_next(own->store, root, &link)) == MESHSYNC_OK) {
+        status = msy_cstore_info(own->store, &link.target, &info);
+        status = status == MESHSYNC_OK && !info.is_live ? eraser_review(own, txn, &info) : status;
+    }
+    return status == MESHSYNC_E_END ? msy_cstore_free_dependants(own->store, root) : status;
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): see eraser_free_base(). */
+static meshsync_status eraser_review_unused(struct msy_files_space *own, struct msy_store_txn *txn,
+                                            const struct msy_cstore_info *info)
+{
+    if ((info->disk_bytes == 0 && !info->has_extents && !info->is_needed) || info->is_found) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        info->is_needed && !info->is_patch ? eraser_free_base(own, txn, &info->root) : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? msy_cstore_remove(own->store, &info->root) : status;
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): see eraser_free_base(). */
+static meshsync_status eraser_review(struct msy_files_space *own, struct msy_store_txn *txn,
                                      const struct msy_cstore_info *info)
 {
     const struct msy_content_root *root = &info->root;
@@ -462,9 +496,7 @@ static meshsync_status eraser_review(struct msy_files_space *own, struct msy_sto
     uint64_t replaced_ms = info->is_tentative ? UINT64_MAX : 0;
     bool is_marked = false;
     if (!info->is_used) { /* Its reference may have been erased before it was indexed. */
-        return (info->disk_bytes > 0 || info->has_extents) && !info->is_found
-                   ? msy_cstore_remove(own->store, root)
-                   : MESHSYNC_OK;
+        return eraser_review_unused(own, txn, info);
     }
     msy_buf_reset(&own->eraser->stamp);
     meshsync_status status = eraser_is_marked(own, root, &is_marked, &replaced_ms);
@@ -481,7 +513,8 @@ static meshsync_status eraser_review(struct msy_files_space *own, struct msy_sto
                                                                 msy_buf_bytes(&own->eraser->stamp))
                                            : status;
     }
-    return msy_eraser_destroy(own, root, replaced_ms);
+    status = info->is_needed ? eraser_free_base(own, txn, root) : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? msy_eraser_destroy(own, root, replaced_ms) : status;
 }
 
 static meshsync_status eraser_sweep(struct msy_files_space *own, struct msy_store_txn *txn)

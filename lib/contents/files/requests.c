@@ -311,7 +311,10 @@ static meshsync_status call_secure(struct call *call)
     struct msy_files_space *own = call->own;
     msy_buf_reset(&own->row);
     /* Without rows of folders, all bytes are in the store. */
-    meshsync_status status = msy_cstore_row_next(own->store, msy_key_name("f"), &own->row, NULL);
+    meshsync_status status =
+        call->request->number != 0
+            ? msy_collect_await_patches(own, call->deadline_ms)
+            : msy_cstore_row_next(own->store, msy_key_name("f"), &own->row, NULL);
     status = status == MESHSYNC_OK ? msy_follower_await(own, call->deadline_ms) : status;
     while (status == MESHSYNC_OK && !msy_collect_is_idle(own)) {
         status = msy_files_await(own, call->deadline_ms);

@@ -32,12 +32,13 @@ enum msy_files_op {
     MSY_FILES_ERASE,     /* number (0 at first): state. */
     MSY_FILES_INDEX,     /* number (0 at first): state, which is done once all uses are known. */
     MSY_FILES_IMPORT,    /* data (records of a bundle): struct msy_files_archive_counts. */
-    MSY_FILES_SECURE,  /* wait_ms: state, which is done once tagged files of folders are copied. */
-    MSY_FILES_ABANDON, /* Roots. */
-    MSY_FILES_FOLDER,  /* number: 0 completes erasures, 1 commits, 2 also gives msy_tag_risks,
+    MSY_FILES_SECURE,    /* wait_ms: state, which is done once tagged files of folders are copied,
+                          and with a number of 1 once new versions are patched. */
+    MSY_FILES_ABANDON,   /* Roots. */
+    MSY_FILES_FOLDER,    /* number: 0 completes erasures, 1 commits, 2 also gives msy_tag_risks,
  3 removes old files and gives meshsync_content_report, and 4 is 2 for an archive. */
-    MSY_FILES_KEPT,    /* Roots, number (1 to ask peers too): struct msy_files_kept. */
-    MSY_FILES_COLD_READ,   /* Root, range: the bytes. */
+    MSY_FILES_KEPT,      /* Roots, number (1 to ask peers too): struct msy_files_kept. */
+    MSY_FILES_COLD_READ, /* Root, range: the bytes. */
     MSY_FILES_COLD_STATUS, /* meshsync_cold_status. */
     MSY_FILES_COLD_WAIT, /* flags, number (the tier's failures before the wait), wait_ms: state. */
     MSY_FILES_COLD_VERIFY, /* flags, number (the last `resume`): state. */

@@ -2,6 +2,7 @@
 /* Makes the collection of a path equal to a listing, and turns that state into a version. */
 #include "api/tag_publish.h"
 #include "base/internal_collections.h"
+#include "files/patch_wait.h"
 #include "folder/names.h"
 #include "secure/crypto.h"
 #include "storage/packs.h"
@@ -199,6 +200,10 @@ meshsync_status msy_wc_push_publish(struct msy_wc_push *push)
         status = msy_tag_publish(call->space, &publication, NULL, call->error);
     }
     msy_buf_fini(&record);
+    /* No node may run until the next push, whose files would otherwise need more room. */
+    while (status == MESHSYNC_OK && !call->is_cancelled && !msy_files_are_patched(call->space)) {
+        (void)msy_wc_tick(call); /* The version exists, so only the next step is cancelled. */
+    }
     return status == MESHSYNC_E_FORGOTTEN
                ? msy_fail(call->error, MESHSYNC_E_BUSY,
                           "a compaction overtook the push of %s; push again", call->shown)

@@ -649,7 +649,7 @@ static void a_lost_or_corrupt_index_is_rebuilt(void **state)
     store_check(store);
     msy_cstore_close(store);
     const struct msy_cstore_options options = store_options("s", 0);
-    store_write_file(store_path("s/format"), 0, msy_key_name("meshsync contents 5\n"));
+    store_write_file(store_path("s/format"), 0, msy_key_name("meshsync contents 9\n"));
     assert_int_equal(msy_cstore_open(&options, &store, NULL), MESHSYNC_E_STORE_VERSION);
 }
 

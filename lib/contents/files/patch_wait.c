@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Asks the node's owner whether the worker has patched the committed files. */
+#include "files/patch_wait.h"
+
+#include "files/requests.h"
+#include "patch/patch.h"
+
+bool msy_files_are_patched(meshsync_space *space)
+{
+    static const struct msy_files_request request = {
+        .op = MSY_FILES_SECURE, .number = 1, .wait_ms = MSY_FILES_SLICE_MS};
+    struct msy_files_state state = {.is_done = false};
+    return !msy_patch_is_enabled() ||
+           msy_requests_call(space, &request, &state, sizeof state, NULL) != MESHSYNC_OK ||
+           state.is_done;
+}
