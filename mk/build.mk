@@ -152,6 +152,7 @@ $(O)/tests/unit/files/test_tag_cost: TEST_WRAPS = -Wl,--wrap=msy_store_get
 $(O)/tests/unit/replica/test_tag_series: TEST_WRAPS = \
     -Wl,--wrap=msy_archive_row_read,--wrap=msy_leaf_read \
     -Wl,--wrap=msy_writers_build_some
+$(O)/tests/unit/api/test_erase: TEST_WRAPS = -Wl,--wrap=msy_fs_each
 $(O)/tests/unit/api/test_share: TEST_WRAPS = -Wl,--wrap=fstatat
 $(O)/tests/unit/api/test_encrypted_reads: TEST_WRAPS = -Wl,--wrap=msy_aead_open
 $(O)/tests/unit/content_store/test_content_store: TEST_WRAPS = \

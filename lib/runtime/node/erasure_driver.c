@@ -163,6 +163,20 @@ meshsync_status msy_erasure_begin(meshsync_space *space, const meshsync_erasure 
     return erasure_begin(space, erasure, keys, &(struct msy_answer){.space = 0}, version, error);
 }
 
+/* Gets the LSN of the space's last erasure, or 0. */
+static meshsync_status erasure_find_newest(meshsync_space *space, uint64_t *lsn,
+                                           meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_erased_newest(txn, &space->node->alloc, msy_space_in(txn, space->number), lsn);
+    msy_node_end_read(txn);
+    return status;
+}
+
 meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *erasure,
                                 meshsync_bytes keys, meshsync_erase_report *report,
                                 meshsync_error *error)
@@ -171,6 +185,8 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
     uint32_t waited_ms = 0;
     meshsync_status status = erasure_begin(space, erasure, keys, &answer, &report->version, error);
     const uint32_t before = answer.received.accepted;
+    uint64_t newest = 0;
+    status = status == MESHSYNC_OK ? erasure_find_newest(space, &newest, error) : status;
     for (bool again = true; again && status == MESHSYNC_OK;) {
         status = msy_erasure_steps(space, &answer, error);
         again = status == MESHSYNC_OK && answer.received.pending != 0 &&
@@ -178,6 +194,7 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
     }
     status = status == MESHSYNC_OK ? msy_files_hooks.erase(space, error) : status;
     atomic_store(&space->has_new_erasure, false);
+    atomic_store(&space->awaited_lsn, newest);
     report->values = answer.received.accepted - before;
     return status == MESHSYNC_OK && answer.received.pending != 0
                ? erasure_report_blocker(space, report, error)
@@ -187,15 +204,12 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
 meshsync_status msy_erasure_check_files(meshsync_space *space, meshsync_erase_report *report,
                                         meshsync_error *error)
 {
-    struct msy_store_txn *txn = NULL;
     uint64_t newest = 0;
-    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    meshsync_status status = erasure_find_newest(space, &newest, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_erased_newest(txn, &space->node->alloc, msy_space_in(txn, space->number), &newest);
-    msy_node_end_read(txn);
-    status = status == MESHSYNC_OK ? msy_derived_check(space, error) : status;
+    status = msy_derived_check(space, error);
     const bool is_read = status == MESHSYNC_E_BUSY;
     if ((status != MESHSYNC_OK && !is_read) || newest == 0 || space->local ||
         report->held_by != MESHSYNC_HELD_BY_NOTHING) {
@@ -231,9 +245,25 @@ static void erasure_settle_space(meshsync_space *space)
     }
 }
 
+/* The store decides too, because readers see an erasure before the writer sets the flag. */
+static bool erasure_is_unsettled(meshsync_space *space)
+{
+    uint64_t newest = 0;
+    if (atomic_load(&space->erased)) {
+        return false;
+    }
+    if (atomic_load(&space->has_new_erasure)) {
+        return true;
+    }
+    const meshsync_status status = erasure_find_newest(space, &newest, NULL);
+    return status == MESHSYNC_OK && newest > space->node->spaces.lsn_opened &&
+           newest > atomic_load(&space->awaited_lsn);
+}
+
 void msy_erasure_settle(meshsync_node *node)
 {
-    if (msy_progress_enter(&node->progress) != MESHSYNC_OK) {
+    if (node->read_only || node->simulation != NULL ||
+        msy_progress_enter(&node->progress) != MESHSYNC_OK) {
         return;
     }
     for (uint32_t i = 0;; i++) {
@@ -243,10 +273,9 @@ void msy_erasure_settle(meshsync_node *node)
         if (space == NULL) {
             break;
         }
-        if (atomic_load(&space->has_new_erasure) && !atomic_load(&space->erased)) {
+        if (erasure_is_unsettled(space)) {
             erasure_settle_space(space);
         }
     }
-    msy_scrub_try(node, true);
     msy_progress_leave(&node->progress);
 }

@@ -492,6 +492,18 @@ static void node_free_owned(meshsync_node *node)
     }
 }
 
+/* The last scrub follows the end of the writer and of every handle. Until then an erasure can still
+ * finish, and a snapshot can keep its pages. It would stall an event loop of the application, so
+ * there it stays due until the next opening. */
+static void node_scrub_last(meshsync_node *node)
+{
+    const bool is_on_callers_loop = node->close_async && msy_network_started(node->network) &&
+                                    msy_network_mode(node->network) != MSY_NET_THREAD;
+    if (node->closing && !is_on_callers_loop) {
+        msy_scrub_try(node, true);
+    }
+}
+
 void msy_node_finish(meshsync_node *node)
 {
     meshsync_close_fn callback = node->close_async ? node->close_fn : NULL;
@@ -517,6 +529,7 @@ void msy_node_finish(meshsync_node *node)
     node->finishing = true;
     node_free_owned(node);
     msy_services_run(node, MSY_SERVICE_FINI);
+    node_scrub_last(node);
     msy_fs_stop_idle_threads();
     msy_sampler_free(node);
     msy_rules_port_fini(node);

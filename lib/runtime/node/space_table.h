@@ -35,6 +35,7 @@ struct meshsync_space {
     _Atomic bool is_new; /* True if this process has founded the space. */
     _Atomic bool expects_folder;    /* See meshsync_folder_expect(). */
     _Atomic bool has_new_erasure;   /* True if no call has waited for the last erasure. */
+    _Atomic uint64_t awaited_lsn;   /* The last erasure that a call has waited for. */
     uint64_t derived_lsns[2];       /* The writer's last handled erasures: unfinished, finished. */
     _Atomic int derived_status;     /* See msy_derived_check(). */
     struct msy_space_cursor cursor; /* Guarded by the table's lock. */

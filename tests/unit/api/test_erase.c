@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests permanent erasure: which values are removed and which remain, long histories, full stores
- * and rejected requests.
+ * Tests permanent erasure: which values are removed and which remain, long histories, full stores,
+ * rejected requests, and a node that closes before an erasure is complete.
  */
 #include "unit/api/api_kit.h"
 
@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/tree.h"
 #include "node/common.h"
 
 static char folder[API_PATH_BYTES_MAX];
@@ -361,6 +362,124 @@ static void test_no_byte_remains(void **state)
     assert_false(is_on_disk("SECRETSECRET"));
 }
 
+/* ---- Closing ---- */
+
+static void note_closed(void *user)
+{
+    atomic_store((_Atomic bool *)user, true);
+}
+
+static void test_closing_scrubs_what_its_own_snapshot_kept(void **state)
+{
+    meshsync_erase_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    meshsync_snapshot *snapshot = NULL;
+    (void)state;
+    for (int is_async = 0; is_async < 2; is_async++) {
+        _Atomic bool is_closed = !is_async;
+        write_mixed(0, true);
+        API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+        API_FAILS(MESHSYNC_E_BUSY, erase_in("r", "s/", NULL, &report, &error));
+        assert_int_equal(report.held_by, MESHSYNC_HELD_BY_READER);
+        assert_true(is_on_disk("SECRET"));
+        API_OK(is_async ? meshsync_node_close_async(node, note_closed, &is_closed)
+                        : meshsync_node_close(node));
+        while (!atomic_load(&is_closed)) {
+            api_let_on();
+        }
+        assert_false(is_on_disk("SECRET"));
+        node = api_open(folder);
+        API_OK(meshsync_space_find(node, "s", &space, &error));
+    }
+}
+
+/* Holds a node's writer between the commit of an erasure and its follow-up work. */
+static struct {
+    struct meshsync_node *_Atomic node;
+    _Atomic bool is_held;
+    _Atomic uint32_t inbox_max; /* The writer continues once more work than this is waiting. */
+} hold;
+
+static uint32_t count_inbox(struct meshsync_node *own)
+{
+    (void)pthread_mutex_lock(&own->writer.lock);
+    const uint32_t count = own->writer.inbox_count;
+    (void)pthread_mutex_unlock(&own->writer.lock);
+    return count;
+}
+
+int __real_msy_fs_each(int dir_fd, const char *path, msy_fs_entry_fn visit, void *user);
+int __wrap_msy_fs_each(int dir_fd, const char *path, msy_fs_entry_fn visit, void *user);
+
+int __wrap_msy_fs_each(int dir_fd, const char *path, msy_fs_entry_fn visit, void *user)
+{
+    struct meshsync_node *own = atomic_load(&hold.node);
+    if (own != NULL && dir_fd == own->folder_fd && strcmp(path, "frozen") == 0) {
+        atomic_store(&hold.node, NULL);
+        atomic_store(&hold.is_held, true);
+        while (count_inbox(own) <= atomic_load(&hold.inbox_max) &&
+               !msy_progress_closing(&own->progress)) {
+            api_let_on();
+        }
+    }
+    return __real_msy_fs_each(dir_fd, path, visit, user);
+}
+
+/* Each of the changes has a secret and `rows` other rows, which make it slow to redact. */
+static void close_as_an_erasure_arrives(uint32_t changes, uint32_t rows)
+{
+    char folders[2][API_PATH_BYTES_MAX];
+    meshsync_node *nodes[2];
+    meshsync_space *spaces[2];
+    meshsync_token token;
+    meshsync_error error = {0};
+    api_pair(folders, nodes, spaces);
+    space = spaces[0];
+    for (uint32_t i = 0; i < changes; i++) {
+        meshsync_txn *txn = NULL;
+        API_OK(meshsync_txn_begin(space, &txn, &error));
+        api_put_in(txn, "ann", "SECRET");
+        for (uint32_t row = 0; row < rows; row++) {
+            char key[16];
+            (void)snprintf(key, sizeof key, "%u", row);
+            api_put_in(txn, key, "");
+        }
+        API_OK(meshsync_txn_commit(txn, NULL, &token, &error));
+    }
+    API_OK(meshsync_wait(spaces[1], &token, 0, API_WAIT_MS, &error));
+    assert_int_equal(msy_store_flush(api_own(nodes[1])->store), MESHSYNC_OK);
+    memcpy(folder, folders[1], sizeof folder);
+    assert_true(is_on_disk("SECRET"));
+
+    atomic_store(&hold.is_held, false);
+    atomic_store(&hold.inbox_max, UINT32_MAX);
+    atomic_store(&hold.node, api_own(nodes[1]));
+    assert_int_equal(erase("r", "ann", NULL), changes);
+    while (!atomic_load(&hold.is_held)) {
+        api_let_on();
+    }
+    API_OK(meshsync_node_close(nodes[0]));
+    space = spaces[1];
+    assert_false(shows(NULL, "r", "ann", NULL));
+    atomic_store(&hold.inbox_max, count_inbox(api_own(nodes[1])));
+    API_OK(meshsync_node_close(nodes[1]));
+    assert_false(is_on_disk("SECRET"));
+    api_remove(folders[0]);
+    api_remove(folders[1]);
+}
+
+static void test_closing_scrubs_an_erasure_that_has_just_arrived(void **state)
+{
+    (void)state;
+    close_as_an_erasure_arrives(1, 0);
+}
+
+static void test_closing_finishes_a_long_erasure_that_has_just_arrived(void **state)
+{
+    (void)state;
+    close_as_an_erasure_arrives(12, 2000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -371,6 +490,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_full_store_says_what_is_left_to_do, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_path_must_match, setup, teardown),
         cmocka_unit_test_setup_teardown(test_no_byte_remains, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_closing_scrubs_what_its_own_snapshot_kept, setup,
+                                        teardown),
+        cmocka_unit_test(test_closing_scrubs_an_erasure_that_has_just_arrived),
+        cmocka_unit_test(test_closing_finishes_a_long_erasure_that_has_just_arrived),
         cmocka_unit_test_setup_teardown(test_what_is_refused, setup, teardown)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
