@@ -59,13 +59,14 @@ def assert_clean(folder):
 
 @contextlib.contextmanager
 def daemon(folder, *words):
-    with subprocess.Popen(["meshnode", "-d", folder, "run", "--listen", "127.0.0.1:0",
-                           *words]) as process:
+    with subprocess.Popen(["meshnode", "-d", folder, "run", "--listen", "127.0.0.1:0", *words],
+                          stdout=subprocess.PIPE, text=True) as process:
         try:
-            until(lambda: (folder / "control.sock").exists() or process.poll() is not None)
+            assert "ready\n" in process.stdout  # The control socket exists before clients can open.
             yield
         finally:
             process.terminate()
+            process.stdout.read()
 
 
 def fill(space):
@@ -254,7 +255,10 @@ def test_a_copy_that_races_an_erasure_fails_or_is_readable(node, space, client):
         for at in range(12):
             files.write("ann", bytes([at]) * 5000)
             content = table["ann"]
-            erasure = pool.submit(space.erase, "docs", "ann")
+            if at == 1:
+                table[str(at)] = content
+            # A copy that comes first keeps the erasure pending.
+            erasure = pool.submit(space.erase, "docs", "ann", allow_pending=True)
             if at == 0:
                 erasure.result()
             time.sleep(at / 1000)  # Any order is valid.
