@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The cases of the public functions for push and pull. */
+#include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <meshsync/workcopy_read.h>
@@ -43,6 +46,29 @@ static int32_t count_entry(void *count, const meshsync_workcopy_entry *entry)
     return 0;
 }
 
+/* A name is sought in the whole Git work tree around the process. In the project's own, that search
+ * would take seconds, and its calls would receive nearly all of the failures. */
+static meshsync_status open_in_small_tree(struct api_world *world,
+                                          const meshsync_workcopy_options *options)
+{
+    static const char *const directories[] = {"tree", "tree/.git", "tree/below"};
+    meshsync_workcopy_reader *reader = NULL;
+    char before[PATH_MAX], path[API_PATH_BYTES_MAX];
+    case_pause(world, true);
+    for (size_t i = 0; i < sizeof directories / sizeof *directories; i++) {
+        api_join(path, world->folder, directories[i]);
+        assert_true(mkdir(path, 0700) == 0 || errno == EEXIST);
+    }
+    assert_non_null(getcwd(before, sizeof before));
+    assert_int_equal(chdir(path), 0);
+    case_pause(world, false);
+    const meshsync_status status =
+        meshsync_workcopy_open_named("pushed", options, &reader, NULL, &world->error);
+    meshsync_workcopy_close(reader);
+    assert_int_equal(chdir(before), 0);
+    return status;
+}
+
 static meshsync_status read_pushed(const char *path, const meshsync_workcopy_options *options,
                                    meshsync_error *error)
 {
@@ -51,10 +77,7 @@ static meshsync_status read_pushed(const char *path, const meshsync_workcopy_opt
     uint8_t data[64];
     meshsync_workcopy_range range = {.buffer = data, .len = sizeof data};
     int count = 0;
-    meshsync_status status = meshsync_workcopy_open_named("pushed", options, &reader, NULL, error);
-    meshsync_workcopy_close(reader);
-    reader = NULL;
-    AND_THEN(meshsync_workcopy_open(path, options, &reader, NULL, error));
+    meshsync_status status = meshsync_workcopy_open(path, options, &reader, NULL, error);
     AND_THEN(meshsync_workcopy_find(reader, NULL, &entry, error));
     AND_THEN(meshsync_workcopy_list(reader, "", 0, count_entry, &count, error));
     AND_THEN(meshsync_workcopy_read(reader, NULL, &range, error));
@@ -87,6 +110,7 @@ meshsync_status case_pushed(struct api_world *world)
     AND_THEN(meshsync_space_find(options.node, report->space, &space, error));
     meshsync_workcopy_report_free(report);
     AND_THEN(meshsync_workcopy_pull(path, &options, NULL, error));
+    AND_THEN(open_in_small_tree(world, &options));
     AND_THEN(read_pushed(path, &options, error));
     AND_THEN(meshsync_workcopy_prune(path, 1, &options, NULL, error));
     AND_THEN(meshsync_workcopy_status(path, &options, NULL, error));
