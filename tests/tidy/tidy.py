@@ -210,7 +210,11 @@ def circle(source, paths):
     below = reached(calls, source.path)
     if source.path not in below:
         return
-    both = {path for path in below if source.path in reached(calls, path)}
+    callers = {}
+    for path in below:
+        for called in calls.get(path, ()):
+            callers.setdefault(called, set()).add(path)
+    both = reached(callers, source.path)
     if len(both) > rules.CIRCLE_FILES_MAX:
         yield 1, "these files call each other in a cycle: " + " ".join(sorted(both))
 
