@@ -105,6 +105,7 @@ MAY_INCLUDE = {
               "content_store/links.h", "patch/patch.h"),
     "archive": (*STATE, "access/recipients.h", "fs", "node", "ipc", "api/options.h", "files",
                 "api/access_excluded.h", "api/backup.h", "content_store/cold_index.h",
+                "content_store/links.h",
                 "content_store/content_store.h", "access/suspended_ticket.h",
                 "access/refusal_reasons.h", "access/revoked_key.h", "access/record_history.h"),
     "relay": (*DATA, "system", "net", "node", "api", "content_store/disk.h", "fs",

@@ -3,6 +3,7 @@
 #include "files/archive_import.h"
 
 #include "content_store/cold_index.h"
+#include "content_store/links.h"
 #include "files/policy.h"
 #include "wire/content_codec.h"
 
@@ -11,6 +12,7 @@ struct import {
     struct msy_files_archive_counts *counts;
     struct msy_codec *codec;
     struct msy_content_root root;
+    struct msy_cstore_link link; /* If the content is a patch. */
     uint64_t flags;
     bool is_open; /* The content is held and has a tree. Otherwise its records are skipped. */
     bool is_cache, is_complete;
@@ -19,44 +21,99 @@ struct import {
     uint8_t chunk[MSY_CHUNK_BYTES_MAX];
 };
 
-static void import_close(struct import *import)
+/* If the base is gone or damaged, the target stays missing, and the next request asks for it. */
+static meshsync_status import_apply(struct import *import)
+{
+    struct msy_cstore *store = import->own->store;
+    struct msy_cstore_link_job *job = NULL;
+    uint64_t damaged_bytes = 0;
+    meshsync_status status = msy_cstore_link_apply_new(store, &import->link, 1, &job);
+    if (status == MESHSYNC_OK) {
+        status = msy_cstore_link_run(job, NULL, NULL);
+    }
+    msy_cstore_link_job_free(job);
+    import->is_complete = status == MESHSYNC_OK;
+    if (status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NOT_FOUND) {
+        (void)msy_cstore_verify(store, &import->link.base, NULL, &damaged_bytes);
+        return msy_cstore_link_drop(store, &import->link);
+    }
+    return import->is_cache && msy_files_is_full(status) ? MESHSYNC_OK : status;
+}
+
+static meshsync_status import_close(struct import *import)
 {
     struct msy_files_space *own = import->own;
+    const bool is_patch = (import->flags & MSY_ARCHIVE_PATCH) != 0;
+    const struct msy_content_root *gained = is_patch ? &import->link.target : &import->root;
     if (!import->is_open) {
-        return;
+        return MESHSYNC_OK;
     }
+    const meshsync_status status =
+        is_patch && import->is_complete ? import_apply(import) : MESHSYNC_OK;
     msy_tree_cursor_fini(&import->tree.cursor);
     msy_cstore_reader_free(import->base);
     msy_cstore_release(own->store, &import->root);
-    if (!import->is_complete && own->cold != NULL) { /* Without it, the import runs out of room. */
+    /* Without it, the import runs out of room. */
+    if (!import->is_complete && !is_patch && own->cold != NULL) {
         (void)msy_cstore_window_offer(own->store, &import->root);
     }
     import->counts->files += import->is_complete ? 1 : 0;
-    import->counts->bytes += import->is_complete ? import->root.size : 0;
+    import->counts->bytes += import->is_complete ? gained->size : 0;
     if (import->is_complete && own->space != NULL) {
-        msy_files_gained(own->space, &import->root);
+        msy_files_gained(own->space, gained);
     }
     import->base = NULL;
     import->is_open = import->is_complete = false;
+    return status;
 }
 
 /* A content needs a use, so a bundle can neither plant bytes nor bring erased ones back. */
-static meshsync_status import_decide(struct import *import, bool *is_wanted)
+static meshsync_status import_decide(struct import *import, const struct msy_content_root *root,
+                                     bool *is_wanted)
 {
     struct msy_files_space *own = import->own;
     struct msy_policy_verdict verdict = {.want = MESHSYNC_WANT_NONE};
-    meshsync_status status = msy_cstore_info(own->store, &import->root, &verdict.info);
+    meshsync_status status = msy_cstore_info(own->store, root, &verdict.info);
     *is_wanted = !verdict.info.is_complete;
     import->is_cache = own->space != NULL && !verdict.info.is_queued;
     if (status != MESHSYNC_OK || !*is_wanted || !import->is_cache) {
         return status;
     }
     msy_files_take_turn(own->files);
-    status =
-        own->is_attached ? msy_policy_judge(own, &import->root, &verdict) : MESHSYNC_E_CANCELLED;
+    status = own->is_attached ? msy_policy_judge(own, root, &verdict) : MESHSYNC_E_CANCELLED;
     msy_files_end_turn(own->files);
     *is_wanted = verdict.info.is_used && verdict.want != MESHSYNC_WANT_NONE;
     import->counts->omitted += !*is_wanted && (import->flags & MSY_ARCHIVE_CONTINUED) == 0 ? 1 : 0;
+    return status;
+}
+
+/* A patch is wanted if its target is, and its base is here. */
+static meshsync_status import_decide_patch(struct import *import,
+                                           const struct msy_content_root *base,
+                                           struct msy_cursor *in, bool *is_wanted)
+{
+    struct msy_cstore *store = import->own->store;
+    struct msy_cstore_link *link = &import->link;
+    struct msy_cstore_info info;
+    *link = (struct msy_cstore_link){.base = *base, .patch = import->root};
+    if (import->own->space == NULL || !msy_root_read(in, &link->target) ||
+        msy_cursor_left(in) > 0 || link->patch.size >= link->target.size) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    meshsync_status status = import_decide(import, &link->target, is_wanted);
+    if (status != MESHSYNC_OK || !*is_wanted) {
+        return status;
+    }
+    status = msy_cstore_info(store, base, &info);
+    *is_wanted = status == MESHSYNC_OK && info.is_local && msy_patch_is_enabled();
+    if (!*is_wanted) {
+        return status;
+    }
+    status = msy_cstore_link_expect(store, link);
+    if (status == MESHSYNC_E_INVALID || status == MESHSYNC_E_NOT_FOUND) {
+        *is_wanted = false;
+        return MESHSYNC_OK;
+    }
     return status;
 }
 
@@ -65,19 +122,31 @@ static meshsync_status import_open(struct import *import, uint64_t flags, struct
     struct msy_cstore *store = import->own->store;
     struct msy_content_root base = {.size = 0};
     bool is_wanted = false;
-    import_close(import);
+    const bool is_patch = (flags & MSY_ARCHIVE_PATCH) != 0;
+    meshsync_status status = import_close(import);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     import->flags = flags;
     if (!msy_root_read(in, &import->root) ||
-        (msy_cursor_left(in) > 0 && !msy_root_read(in, &base)) || msy_cursor_left(in) > 0) {
+        (msy_cursor_left(in) > 0 && !msy_root_read(in, &base)) ||
+        (!is_patch && msy_cursor_left(in) > 0)) {
         return MESHSYNC_E_PROTOCOL;
     }
-    meshsync_status status = import_decide(import, &is_wanted);
+    status = is_patch ? import_decide_patch(import, &base, in, &is_wanted)
+                      : import_decide(import, &import->root, &is_wanted);
     if (status != MESHSYNC_OK || !is_wanted ||
         (status = msy_cstore_hold(store, &import->root)) != MESHSYNC_OK) {
         return status;
     }
     import->is_open = true;
     msy_cstore_tree_init(&import->tree, store, &import->root);
+    if (is_patch) { /* An interrupted import may have stored it already. */
+        struct msy_cstore_info info;
+        status = msy_cstore_info(store, &import->root, &info);
+        import->is_complete = status == MESHSYNC_OK && info.is_complete;
+        return import->is_complete ? import_close(import) : status;
+    }
     return base.size != 0 ? msy_cstore_reader_new(store, &base, &import->base) : MESHSYNC_OK;
 }
 
@@ -193,8 +262,7 @@ static meshsync_status import_record(struct import *import, struct msy_cursor *r
         return import->own->space != NULL ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
     }
     if (import->is_cache && msy_files_is_full(status)) {
-        import_close(import);
-        return MESHSYNC_OK;
+        return import_close(import);
     }
     return status;
 }
@@ -213,8 +281,8 @@ meshsync_status msy_files_archive_import(struct msy_files_space *own, meshsync_b
     for (msy_cursor_init(&in, records); status == MESHSYNC_OK && msy_cursor_left(&in) > 0;) {
         status = import_record(import, &in);
     }
-    import_close(import);
+    const meshsync_status closed = import_close(import);
     msy_codec_free(import->codec);
     msy_free(own->alloc, import, sizeof *import);
-    return status;
+    return status == MESHSYNC_OK ? closed : status;
 }

@@ -14,7 +14,8 @@ enum msy_files_archive_record {
 };
 enum {
     MSY_ARCHIVE_STORE_FLAGS = MSY_CSTORE_KEEP | MSY_CSTORE_OWN_COPY,
-    MSY_ARCHIVE_CONTINUED = 4 /* The content began in an earlier frame. */
+    MSY_ARCHIVE_CONTINUED = 4, /* The content began in an earlier frame. */
+    MSY_ARCHIVE_PATCH = 8      /* The content is a patch, which only a bundle may have. */
 };
 
 /* As the members of meshsync_bundle_info. */

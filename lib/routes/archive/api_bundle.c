@@ -5,6 +5,7 @@
 
 #include "archive/bundle_crypt.h"
 #include "archive/bundle_fetch.h"
+#include "archive/bundle_patches.h"
 #include "archive/content_order.h"
 #include "archive/content_select.h"
 #include "files/pack_hooks.h"
@@ -21,6 +22,7 @@ struct bundle_call {
     struct msy_files_archive archive;
     struct msy_bundle_job job;
     struct msy_selection selection;
+    struct msy_bundle_bases bases;
     meshsync_bundle_info info;
     meshsync_bundle_info *out; /* NULL unless the caller has passed a valid struct. */
 };
@@ -71,11 +73,12 @@ static meshsync_status bundle_put_missing(struct msy_selection *selection, struc
         status = msy_message_finish(out, start);
     }
     msy_buf_reset(&selection->items);
-    return status;
+    return status == MESHSYNC_OK ? msy_bundle_put_held(selection->store, out) : status;
 }
 
 static meshsync_status bundle_get_missing(struct msy_bundle *request,
-                                          struct msy_selection *selection)
+                                          struct msy_selection *selection,
+                                          struct msy_bundle_bases *bases)
 {
     meshsync_bytes content;
     struct msy_cursor in;
@@ -85,6 +88,10 @@ static meshsync_status bundle_get_missing(struct msy_bundle *request,
     while (status == MESHSYNC_OK &&
            (status = msy_bundle_next(request, &type, &content)) == MESHSYNC_OK &&
            type != MSY_MESSAGE_CHANGES && type != MSY_MESSAGE_SNAPSHOT) {
+        if (type == BUNDLE_MESSAGE_HELD) {
+            status = msy_bundle_bases_read(bases, selection->store, content);
+            status = status == MESHSYNC_E_PROTOCOL ? msy_bundle_malformed(request) : status;
+        }
         msy_cursor_init(&in, content);
         while (type == BUNDLE_MESSAGE_MISSING && status == MESHSYNC_OK &&
                msy_cursor_left(&in) > 0) {
@@ -101,6 +108,15 @@ static meshsync_status bundle_get_missing(struct msy_bundle *request,
 }
 
 /* ---- Creating ---- */
+
+static meshsync_status bundle_put_stored(struct bundle_call *call, struct msy_archive_order *order,
+                                         const struct msy_cstore_info *info,
+                                         const struct msy_content_root *base)
+{
+    const meshsync_status status =
+        msy_bundle_put_patch(&call->archive, order->store, &call->bases, &info->root, base);
+    return status == MESHSYNC_E_NOT_FOUND ? msy_archive_order_put(order, info, base) : status;
+}
 
 /* Counts the selected contents, or writes them. */
 static meshsync_status bundle_put_contents(struct bundle_call *call, bool writes)
@@ -133,7 +149,7 @@ static meshsync_status bundle_put_contents(struct bundle_call *call, bool writes
         if (status != MESHSYNC_OK || !(info.is_complete || (fetches && !writes))) {
             archive->counts.missing += 1;
         } else if (writes) {
-            status = source == store ? msy_archive_order_put(&order, &info, &base)
+            status = source == store ? bundle_put_stored(call, &order, &info, &base)
                                      : msy_files_archive_put(archive, source, &info, &base);
         } else if (archive->has_contents) {
             archive->call.progress.total_count += 1;
@@ -160,7 +176,7 @@ static meshsync_status bundle_select(void *user, meshsync_snapshot *state, struc
     if (!bundle_needs_selection(call)) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status = bundle_get_missing(base, &call->selection);
+    const meshsync_status status = bundle_get_missing(base, &call->selection, &call->bases);
     return status == MESHSYNC_OK ? msy_selection_add_new(&call->selection, state, &base->vector)
                                  : status;
 }
@@ -233,6 +249,7 @@ static meshsync_status bundle_write(struct bundle_call *call, meshsync_space *sp
     call->selection = (struct msy_selection){
         .archive = archive, .space = space, .store = own != NULL ? own->store : NULL};
     msy_selection_init(&call->selection);
+    msy_bundle_bases_init(&call->bases, &space->node->alloc);
     msy_buf_init(&missing, &space->node->alloc, SIZE_MAX / 2);
     if (status == MESHSYNC_OK &&
         (archive->has_contents || call->job.content == MSY_BUNDLE_VECTOR_ONLY)) {
@@ -249,6 +266,7 @@ static meshsync_status bundle_write(struct bundle_call *call, meshsync_space *sp
     }
     call->out = status == MESHSYNC_OK ? call->out : NULL;
     msy_buf_fini(&missing);
+    msy_bundle_bases_fini(&call->bases);
     msy_selection_fini(&call->selection);
     msy_files_release(own);
     return status;

@@ -23,7 +23,7 @@ struct msy_bundle_job {
     bool skips_redacted;    /* Unless trusted, leave out redacted changes instead of failing. */
     bool has_files;         /* This node has a content store for the space. */
     bool has_tail;          /* Contents follow the checksum. */
-    meshsync_bytes missing; /* Encoded MISSING messages. */
+    meshsync_bytes missing; /* Encoded MISSING and HELD messages. */
     /* Called with the state that the written changes lead to. */
     meshsync_status (*select)(void *user, meshsync_snapshot *state, struct msy_bundle *base);
     /* Called after the checksum is written, and after the changes are applied. */

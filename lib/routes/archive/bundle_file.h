@@ -17,6 +17,7 @@ enum {
     BUNDLE_VERSION_COMPRESSED_TAIL = 6,
     BUNDLE_MESSAGE_MISSING = 144,
     BUNDLE_MESSAGE_CLAIM = 145,
+    BUNDLE_MESSAGE_HELD = 146,
     BUNDLE_HEADER_BYTES = 128,
     BUNDLE_MAGIC_BYTES = 16,
     /* Offsets of the header's fields. All other bytes are zero. */

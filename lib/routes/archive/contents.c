@@ -20,8 +20,9 @@ struct msy_exporter {
     struct msy_codec_choice choice;
     struct msy_cstore_reader *reader;
     struct msy_cstore_tree tree, base;
-    struct msy_buf base_chunks; /* The start of each hash and its offset, sorted. */
-    struct msy_buf body;        /* Of the next record. */
+    struct msy_buf base_chunks;         /* The start of each hash and its offset, sorted. */
+    struct msy_buf body;                /* Of the next record. */
+    const struct msy_cstore_link *link; /* Set while the content is a patch. */
     uint64_t flags, covered_bytes;
     uint8_t chunk[MSY_CHUNK_BYTES_MAX];
 };
@@ -283,6 +284,12 @@ static meshsync_status archive_put_name(struct msy_files_archive *archive, uint6
         (void)msy_buf_append(&exporter->body,
                              msy_root_write(&exporter->base.cursor.root, root).data, sizeof root);
     }
+    if (exporter->link != NULL) {
+        (void)msy_buf_append(&exporter->body, msy_root_write(&exporter->link->base, root).data,
+                             sizeof root);
+        (void)msy_buf_append(&exporter->body, msy_root_write(&exporter->link->target, root).data,
+                             sizeof root);
+    }
     return archive_put_record(archive, MSY_ARCHIVE_CONTENT,
                               exporter->flags | (offset > 0 ? MSY_ARCHIVE_CONTINUED : 0));
 }
@@ -477,26 +484,68 @@ meshsync_status msy_files_archive_check_lacking(struct msy_files_archive *archiv
                : msy_files_ended(status);
 }
 
-meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct msy_cstore *store,
-                                      const struct msy_cstore_info *info,
-                                      const struct msy_content_root *base)
+/* Writes the records of a content. `link` is set if that is a patch. */
+static meshsync_status archive_put_records(struct msy_files_archive *archive,
+                                           struct msy_cstore *store,
+                                           const struct msy_cstore_info *info,
+                                           const struct msy_content_root *base,
+                                           const struct msy_cstore_link *link)
 {
-    meshsync_status status = archive->exporter == NULL ? archive_prepare(archive) : MESHSYNC_OK;
     struct msy_exporter *exporter = archive->exporter;
-    status = status == MESHSYNC_OK ? msy_cstore_reader_new(store, &info->root, &exporter->reader)
-                                   : status;
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    exporter->flags = info->flags & MSY_ARCHIVE_STORE_FLAGS;
+    exporter->flags = link != NULL ? MSY_ARCHIVE_PATCH : info->flags & MSY_ARCHIVE_STORE_FLAGS;
+    exporter->link = link;
     memset(&exporter->choice, 0, sizeof exporter->choice);
     msy_cstore_tree_init(&exporter->tree, store, &info->root);
     msy_cstore_tree_init(&exporter->base, store, base);
     msy_base_chunks_list(&exporter->base_chunks, &exporter->base.cursor);
-    status = archive_put_chunks(archive);
+    const meshsync_status status = archive_put_chunks(archive);
     msy_tree_cursor_fini(&exporter->base.cursor);
     msy_tree_cursor_fini(&exporter->tree.cursor);
     msy_cstore_reader_free(exporter->reader);
+    return status;
+}
+
+/* Opens the reader that archive_put_records() uses and frees. */
+static meshsync_status archive_open_reader(struct msy_files_archive *archive,
+                                           struct msy_cstore *store,
+                                           const struct msy_content_root *root)
+{
+    const meshsync_status status =
+        archive->exporter == NULL ? archive_prepare(archive) : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? msy_cstore_reader_new(store, root, &archive->exporter->reader)
+                                 : status;
+}
+
+meshsync_status msy_files_archive_put_patch(struct msy_files_archive *archive,
+                                            struct msy_cstore *store,
+                                            const struct msy_cstore_link *link)
+{
+    static const struct msy_content_root no_base;
+    const struct msy_cstore_info info = {.root = link->patch};
+    const uint64_t done_bytes = archive->call.progress.done_bytes;
+    meshsync_status status = archive_open_reader(archive, store, &link->patch);
+    if (status == MESHSYNC_OK) {
+        status = archive_put_records(archive, store, &info, &no_base, link);
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_E_NOT_FOUND : status;
+    }
+    archive->call.progress.done_count += 1;
+    archive->call.progress.done_bytes = done_bytes + link->target.size;
+    archive->counts.files += 1;
+    archive->counts.bytes += link->target.size;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct msy_cstore *store,
+                                      const struct msy_cstore_info *info,
+                                      const struct msy_content_root *base)
+{
+    meshsync_status status = archive_open_reader(archive, store, &info->root);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = archive_put_records(archive, store, info, base, NULL);
     archive->call.progress.done_count += 1;
     if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT) {
         archive->counts.missing += 1;

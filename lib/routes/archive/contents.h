@@ -8,6 +8,7 @@
 
 #include "archive/elsewhere.h"
 #include "archive/working_files.h"
+#include "content_store/links.h"
 #include "files/api_call.h"
 #include "files/archive_import.h"
 #include "files/frames.h"
@@ -71,6 +72,10 @@ void msy_files_archive_seek(struct msy_files_archive *archive, const struct msy_
 meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct msy_cstore *store,
                                       const struct msy_cstore_info *info,
                                       const struct msy_content_root *base);
+/* Writes a patch in place of its target. Returns E_NOT_FOUND if it is gone or damaged. */
+meshsync_status msy_files_archive_put_patch(struct msy_files_archive *archive,
+                                            struct msy_cstore *store,
+                                            const struct msy_cstore_link *link);
 /* True if the archive may lack a content that it should have. May note that as a gap. */
 bool msy_files_archive_spares(struct msy_files_archive *archive, const struct msy_cstore_info *info,
                               const struct msy_cstore_place *place);

@@ -1,0 +1,103 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Shows that a reply to a bundle request costs what changed, and that a reader without the base
+gets the whole file in the next round."""
+
+import hashlib
+import os
+import pathlib
+
+from support import Answer, Checks, Node, Place, main
+
+SIZE = 1_500_000
+
+
+def version(step: int) -> bytes:
+    """Each step changes every chunk, so copying chunks would save nothing."""
+    data = bytearray(hashlib.shake_128(b"weights").digest(SIZE))
+    for done in range(step):
+        data[done::5000] = bytes(byte ^ 1 for byte in data[done::5000])
+    return bytes(data)
+
+
+def must(node: Node, *words: str, data: bytes = b"") -> Answer:
+    answer = node.run(*words, data=data)
+    assert answer.code == 0, (words, answer)
+    return answer
+
+
+def put(node: Node, key: str, step: int) -> None:
+    must(node, "put", "s", "f", key, "--content", "--file", "-", data=version(step))
+
+
+def read(node: Node, key: str) -> bytes:
+    return must(node, "get", "s", "f", key, "--file", "-").raw
+
+
+def reply(writer: Node, reader: Node) -> bytes:
+    request = must(reader, "bundle", "request", "s", "-").raw
+    return must(writer, "bundle", "create", "s", "-", "--since", "-", data=request).raw
+
+
+def apply(reader: Node, bundle: bytes) -> tuple[int, int]:
+    report = must(reader, "--json", "bundle", "apply", "-", data=bundle).one()
+    return report.get("files", 0), report.get("files_missing", 0)
+
+
+def follows(checks: Checks, a: Node, b: Node) -> None:
+    for key, steps in (("model", [1]), ("model", [2, 3]), ("next/model", [4])):
+        for step in steps:
+            put(a, key, step)
+        bundle = reply(a, b)
+        checks.that(len(bundle) < SIZE / 100, f"step {steps[-1]} is a patch", len(bundle))
+        checks.equal(apply(b, bundle), (1, 0), "it counts as its file")
+        checks.that(read(b, key) == version(steps[-1]), "and yields its bytes")
+        checks.equal(apply(b, bundle), (0, 0), "applying it again does nothing")
+
+
+def loses_the_base(checks: Checks, a: Node, b: Node) -> None:
+    put(a, "model", 5)
+    bundle = reply(a, b)
+    checks.that(len(bundle) < SIZE / 100, "the reply counts on the base", len(bundle))
+    for stored in pathlib.Path(b.folder).rglob("*.bin"):
+        stored.chmod(0o600)
+        stored.write_bytes(version(0)[::-1])
+    files, missing = apply(b, bundle)
+    checks.that(files == 0 and missing > 0, "a damaged base leaves the file missing", missing)
+    checks.equal(apply(b, reply(a, b))[1], 0, "the next round completes it")
+    checks.that(read(b, "model") == version(5), "with the right bytes")
+
+
+def erases(checks: Checks, a: Node, b: Node) -> None:
+    secret = b"Ann-of-1-Old-Street"
+    must(a, "put", "s", "f", "model", "--content", "--file", "-", data=version(5) + secret)
+    bundle = reply(a, b)
+    checks.equal(apply(b, bundle), (1, 0), "the value arrives")
+    checks.that(len(bundle) < SIZE / 100, "as a patch", len(bundle))
+    must(a, "erase", "s", "f", "model")
+    must(b, "bundle", "apply", "-", "--trust", data=reply(a, b))
+    apply(b, bundle)
+    for node in (a, b):
+        holders = [path for path in pathlib.Path(node.folder).rglob("*")
+                   if path.is_file() and secret in path.read_bytes()]
+        checks.equal(holders, [], "no patch keeps erased bytes, or brings them back")
+        checks.that(read(node, "next/model") == version(4), "a dependant stays readable")
+
+
+def test(checks: Checks) -> None:
+    os.environ["MESHSYNC_UNFINISHED"] = "patches"
+    with Place("bundle-patches") as place:
+        a, b = place.node("a"), place.node("b")
+        must(a, "space", "create", "s")
+        must(a, "collection", "s", "f", "--type", "register")
+        must(b, "space", "join", "-", data=must(a, "space", "invite", "s").raw)
+        put(a, "model", 0)
+        apply(b, must(a, "bundle", "create", "s", "-").raw)
+        apply(a, reply(b, a))
+        follows(checks, a, b)
+        loses_the_base(checks, a, b)
+        erases(checks, a, b)
+
+
+if __name__ == "__main__":
+    main(test)
