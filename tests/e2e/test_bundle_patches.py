@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Shows that a reply to a bundle request costs what changed, and that a reader without the base
-gets the whole file in the next round."""
+gets the whole file in a later round."""
 
 import hashlib
 import os
 import pathlib
 
-from support import Answer, Checks, Node, Place, main
+from support import Answer, Checks, Node, Place, main, until
 
 SIZE = 1_500_000
 
@@ -45,14 +45,23 @@ def apply(reader: Node, bundle: bytes) -> tuple[int, int]:
 
 
 def follows(checks: Checks, a: Node, b: Node) -> None:
-    for key, steps in (("model", [1]), ("model", [2, 3]), ("next/model", [4])):
-        for step in steps:
-            put(a, key, step)
+    def arrives(key: str, step: int) -> None:
         bundle = reply(a, b)
-        checks.that(len(bundle) < SIZE / 100, f"step {steps[-1]} is a patch", len(bundle))
+        checks.that(len(bundle) < SIZE / 100, f"step {step} is a patch", len(bundle))
         checks.equal(apply(b, bundle), (1, 0), "it counts as its file")
-        checks.that(read(b, key) == version(steps[-1]), "and yields its bytes")
+        checks.that(read(b, key) == version(step), "and yields its bytes")
         checks.equal(apply(b, bundle), (0, 0), "applying it again does nothing")
+
+    put(a, "model", 1)
+    arrives("model", 1)
+    assert a.start()
+    put(a, "model", 2)
+    put(a, "model", 3)
+    arrives("model", 3)
+    put(a, "next/model", 4)
+    until(lambda: len(reply(a, b)) < SIZE / 100, 60, 0.2)  # The node links it in the background.
+    arrives("next/model", 4)
+    a.stop()
 
 
 def loses_the_base(checks: Checks, a: Node, b: Node) -> None:
@@ -64,23 +73,29 @@ def loses_the_base(checks: Checks, a: Node, b: Node) -> None:
         stored.write_bytes(version(0)[::-1])
     files, missing = apply(b, bundle)
     checks.that(files == 0 and missing > 0, "a damaged base leaves the file missing", missing)
-    checks.equal(apply(b, reply(a, b))[1], 0, "the next round completes it")
+    apply(b, reply(a, b))  # It may count on the other file, whose damage is not yet known.
+    checks.equal(apply(b, reply(a, b))[1], 0, "further rounds complete it")
     checks.that(read(b, "model") == version(5), "with the right bytes")
 
 
 def erases(checks: Checks, a: Node, b: Node) -> None:
     secret = b"Ann-of-1-Old-Street"
+
+    def holders(node: Node) -> list[pathlib.Path]:
+        return [path for path in pathlib.Path(node.folder).rglob("*")
+                if path.is_file() and secret in path.read_bytes()]
+
     must(a, "put", "s", "f", "model", "--content", "--file", "-", data=version(5) + secret)
     bundle = reply(a, b)
     checks.equal(apply(b, bundle), (1, 0), "the value arrives")
     checks.that(len(bundle) < SIZE / 100, "as a patch", len(bundle))
+    checks.that(all(any(path.suffix == ".pack" for path in holders(node)) for node in (a, b)),
+                "both nodes store that patch")
     must(a, "erase", "s", "f", "model")
     must(b, "bundle", "apply", "-", "--trust", data=reply(a, b))
     apply(b, bundle)
     for node in (a, b):
-        holders = [path for path in pathlib.Path(node.folder).rglob("*")
-                   if path.is_file() and secret in path.read_bytes()]
-        checks.equal(holders, [], "no patch keeps erased bytes, or brings them back")
+        checks.equal(holders(node), [], "no patch keeps erased bytes, or brings them back")
         checks.that(read(node, "next/model") == version(4), "a dependant stays readable")
 
 
@@ -92,7 +107,8 @@ def test(checks: Checks) -> None:
         must(a, "collection", "s", "f", "--type", "register")
         must(b, "space", "join", "-", data=must(a, "space", "invite", "s").raw)
         put(a, "model", 0)
-        apply(b, must(a, "bundle", "create", "s", "-").raw)
+        apply(a, must(b, "bundle", "create", "s", "-", "--plaintext").raw)
+        apply(b, reply(a, b))
         apply(a, reply(b, a))
         follows(checks, a, b)
         loses_the_base(checks, a, b)

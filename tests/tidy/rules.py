@@ -37,7 +37,7 @@ MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_form
                       "api/backup.h", "archive/backup_place.h", "store/earlier_readers.h",
                       "table/row_batch.h", "table/column_event.h", "table/column_traits.h",
                       "table/load_base.h", "table/retype.h", "folder/folder.h", "node/git_run.h",
-                      "table/late_ttl.h")
+                      "table/late_ttl.h", "patch/patch.h")
 # So does the Python extension.
 PYTHON_UTILITIES = ("confined/confined.h", "folder/names.h")
 

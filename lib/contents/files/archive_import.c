@@ -3,7 +3,6 @@
 #include "files/archive_import.h"
 
 #include "content_store/cold_index.h"
-#include "content_store/links.h"
 #include "files/policy.h"
 #include "wire/content_codec.h"
 
@@ -285,4 +284,26 @@ meshsync_status msy_files_archive_import(struct msy_files_space *own, meshsync_b
     msy_codec_free(import->codec);
     msy_free(own->alloc, import, sizeof *import);
     return status == MESHSYNC_OK ? closed : status;
+}
+
+meshsync_status msy_files_archive_link(struct msy_files_space *own, meshsync_bytes roots,
+                                       const struct msy_cstore_progress *progress,
+                                       struct msy_cstore_link *link)
+{
+    struct msy_content_root target, base;
+    struct msy_cstore_link_job *job = NULL;
+    struct msy_cursor in;
+    msy_cursor_init(&in, roots);
+    if (!msy_root_read(&in, &target) || !msy_root_read(&in, &base)) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    if (!msy_patch_is_enabled()) {
+        return MESHSYNC_E_UNSUPPORTED;
+    }
+    meshsync_status status = msy_cstore_link_build_new(own->store, &target, &base, 0, &job);
+    if (status == MESHSYNC_OK) {
+        status = msy_cstore_link_run(job, progress, link);
+    }
+    msy_cstore_link_job_free(job);
+    return status;
 }

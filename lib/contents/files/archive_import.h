@@ -4,6 +4,7 @@
 #ifndef MSY_FILES_ARCHIVE_IMPORT_H
 #define MSY_FILES_ARCHIVE_IMPORT_H
 
+#include "content_store/links.h"
 #include "files/common.h"
 
 enum msy_files_archive_record {
@@ -28,5 +29,10 @@ struct msy_files_archive_counts {
  * a record is malformed or has the wrong hash. */
 meshsync_status msy_files_archive_import(struct msy_files_space *own, meshsync_bytes records,
                                          struct msy_files_archive_counts *counts);
+/* Gets the link for the roots of a target and its base, and builds it if need be. A process that
+ * writes a bundle cannot do that itself unless it owns the node. */
+meshsync_status msy_files_archive_link(struct msy_files_space *own, meshsync_bytes roots,
+                                       const struct msy_cstore_progress *progress,
+                                       struct msy_cstore_link *link);
 
 #endif

@@ -46,6 +46,7 @@ struct call {
         struct msy_files_kept kept;
         struct msy_kept_tag kept_tag;
         struct msy_files_archive_counts counts;
+        struct msy_cstore_link link;
         struct msy_transfer_holders holders;
         meshsync_content_rule rule;
         meshsync_content_pin_info pin;
@@ -603,6 +604,12 @@ static meshsync_status call_import(struct call *call)
     return status;
 }
 
+static meshsync_status call_link(struct call *call)
+{
+    return msy_files_archive_link(call->own, call->request->data, &call->request->progress,
+                                  &call->as.link);
+}
+
 /* ---- The cold tier ---- */
 
 static meshsync_status call_cold_read(struct call *call)
@@ -670,6 +677,7 @@ static const struct request_type {
     [MSY_FILES_ERASE] = {call_erase, TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_INDEX] = {call_index, CREATES | TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_IMPORT] = {call_import, CREATES, sizeof(struct msy_files_archive_counts)},
+    [MSY_FILES_LINK] = {call_link, ROOTS, sizeof(struct msy_cstore_link)},
     [MSY_FILES_SECURE] = {call_secure, TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_KEPT] = {call_kept, CREATES | TURN | ROOTS, sizeof(struct msy_files_kept)},
     [MSY_FILES_KEPT_TAG] = {call_kept_tag, TURN, sizeof(struct msy_kept_tag)},

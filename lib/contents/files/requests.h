@@ -49,6 +49,7 @@ enum msy_files_op {
     MSY_FILES_LEND, /* data (a root and a zero-terminated path), number (0 to end the loan). */
     MSY_FILES_STORAGE_PROBLEM, /* meshsync_error. */
     MSY_FILES_STORED,          /* Roots that the storage holds, which ends their hand-over. */
+    MSY_FILES_LINK,            /* Roots (a target and its base): struct msy_cstore_link. */
     MSY_FILES_OPS
 };
 

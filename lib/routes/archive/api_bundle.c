@@ -242,6 +242,11 @@ static meshsync_status bundle_write(struct bundle_call *call, meshsync_space *sp
     status = archive->has_contents ? msy_files_archive_capture(archive, space) : status;
     status = status == MESHSYNC_OK ? bundle_prepare_store(archive, space) : status;
     status = status == MESHSYNC_OK ? msy_files_archive_acquire(archive, space, &own) : status;
+    if (status == MESHSYNC_OK && own != NULL && base != NULL && archive->has_contents &&
+        msy_patch_is_enabled() && msy_requests_have_owner(space->node)) {
+        struct msy_files_state state; /* The index says which versions share a path. */
+        status = msy_files_archive_index(archive, space, &state);
+    }
     /* A space without files needs no search for them, and keeps the format without contents. */
     archive->has_contents =
         archive->has_contents &&

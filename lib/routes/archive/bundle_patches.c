@@ -171,14 +171,36 @@ static meshsync_status held_tick(void *archive, uint64_t done_bytes, uint64_t to
     return msy_files_archive_tick(archive);
 }
 
+/* Without an owner, only a link that exists can serve. */
+static meshsync_status held_get_link(struct msy_files_archive *archive, struct msy_cstore *store,
+                                     const struct msy_content_root *target,
+                                     const struct msy_content_root *base,
+                                     struct msy_cstore_link *link)
+{
+    uint8_t roots[2 * MSY_ROOT_BYTES];
+    const struct msy_files_request request = {.op = MSY_FILES_LINK,
+                                              .flags =
+                                                  archive->node->read_only ? MSY_FILES_DURABLE : 0,
+                                              .data = {roots, sizeof roots},
+                                              .progress = {.report = held_tick, .user = archive}};
+    meshsync_error ignored = {.status = MESHSYNC_OK};
+    *link = (struct msy_cstore_link){.is_verified = false};
+    while (msy_cstore_link_next(store, target, link) == MESHSYNC_OK) {
+        if (link->is_verified && msy_root_compare(&link->base, base) == 0) {
+            return MESHSYNC_OK;
+        }
+    }
+    (void)msy_root_write(target, roots);
+    (void)msy_root_write(base, roots + MSY_ROOT_BYTES);
+    return msy_requests_call(archive->space, &request, link, sizeof *link, &ignored);
+}
+
 meshsync_status msy_bundle_put_patch(struct msy_files_archive *archive, struct msy_cstore *store,
                                      const struct msy_bundle_bases *bases,
                                      const struct msy_content_root *target,
                                      const struct msy_content_root *named)
 {
-    const struct msy_cstore_progress progress = {.report = held_tick, .user = archive};
     struct msy_content_root base = *named;
-    struct msy_cstore_link_job *job = NULL;
     struct msy_cstore_link link;
     if (bases->roots.len == 0 || target->size < MSY_PATCH_TARGET_BYTES_MIN ||
         held_has(bases, target)) {
@@ -190,15 +212,10 @@ meshsync_status msy_bundle_put_patch(struct msy_files_archive *archive, struct m
     if (!has_base) {
         return MESHSYNC_E_NOT_FOUND;
     }
-    meshsync_status status = msy_cstore_link_build_new(store, target, &base, 0, &job);
+    const meshsync_status status = held_get_link(archive, store, target, &base, &link);
     if (status == MESHSYNC_OK) {
-        status = msy_cstore_link_run(job, &progress, &link);
+        return msy_files_archive_put_patch(archive, store, &link);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_files_archive_put_patch(archive, store, &link);
-    } else if (status != MESHSYNC_E_CANCELLED) {
-        status = MESHSYNC_E_NOT_FOUND; /* Writing it whole reports whatever is really wrong. */
-    }
-    msy_cstore_link_job_free(job);
-    return status;
+    /* Writing the content whole reports whatever is really wrong. */
+    return status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_E_NOT_FOUND;
 }

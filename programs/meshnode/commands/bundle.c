@@ -12,6 +12,7 @@
 #include "commands/space_storage.h"
 #include "files/archive_report.h"
 #include "lookup.h"
+#include "patch/patch.h"
 #include "streams.h"
 #include "values/values.h"
 
@@ -45,12 +46,17 @@ static int bundle_check_label(struct cli_context *ctx, meshsync_space *space)
                      info.label);
 }
 
-/* Only the owner of the node can fetch files from the storage. */
+/* Only the owner of the node can fetch files from the storage, or build patches. */
 static int bundle_find_space(struct cli_context *ctx, const char *name, bool has_files,
                              meshsync_space **space)
 {
     int code = find_space(ctx, name, space);
-    if (code != CLI_EXIT_DONE || !has_files || ctx->running || !space_storage_exists(*space)) {
+    if (code != CLI_EXIT_DONE || !has_files || ctx->running) {
+        return code;
+    }
+    const bool builds_patches =
+        msy_patch_is_enabled() && cli_given(&ctx->args, CLI_OPT_SINCE) && !ctx->beside;
+    if (!builds_patches && !space_storage_exists(*space)) {
         return code;
     }
     meshsync_owner_info owner = {.size = sizeof owner};
