@@ -7,7 +7,7 @@ import hashlib
 import os
 import pathlib
 
-from support import Answer, Checks, Node, Place, main, until
+from support import ENCRYPTED, Answer, Checks, Node, Place, main, until
 
 SIZE = 1_500_000
 
@@ -89,8 +89,8 @@ def erases(checks: Checks, a: Node, b: Node) -> None:
     bundle = reply(a, b)
     checks.equal(apply(b, bundle), (1, 0), "the value arrives")
     checks.that(len(bundle) < SIZE / 100, "as a patch", len(bundle))
-    checks.that(all(any(path.suffix == ".pack" for path in holders(node)) for node in (a, b)),
-                "both nodes store that patch")
+    stored = [any(path.suffix == ".pack" for path in holders(node)) for node in (a, b)]
+    checks.equal(stored, [not ENCRYPTED] * 2, "both nodes store that patch")
     must(a, "erase", "s", "f", "model")
     must(b, "bundle", "apply", "-", "--trust", data=reply(a, b))
     apply(b, bundle)
