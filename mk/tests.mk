@@ -308,6 +308,7 @@ TESTS := \
     tests/unit/transfer/test_faulty_peers.c \
     tests/unit/transfer/test_fetch.c \
     tests/unit/transfer/test_holders.c \
+    tests/unit/transfer/test_patching.c \
     tests/unit/transfer/test_slow_links.c \
     tests/unit/transfer/test_swarm.c \
     tests/unit/wire/test_compress.c \

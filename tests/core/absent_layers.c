@@ -18,6 +18,11 @@ static enum msy_health healthy(meshsync_node *node)
     return MSY_HEALTH_GOOD;
 }
 
+static bool has_links(void)
+{
+    return false;
+}
+
 static void committed(meshsync_node *node)
 {
     (void)node;
@@ -128,6 +133,7 @@ const struct msy_service msy_files_service, msy_courier_service, msy_storage_ser
 
 /* A hook that is left out belongs to a call that mesh_node does not make. */
 const struct msy_files_hooks msy_files_hooks = {.health = healthy,
+                                                .has_links = has_links,
                                                 .committed = committed,
                                                 .link = content_link,
                                                 .add_usage = add_usage,

@@ -41,7 +41,10 @@ static void run_step(struct kit_input *input)
         flip.at = kit_u8(input);
         break;
     case 4: tnet_disconnect(node, other); break;
-    case 5: tnet_connect(node, other); break;
+    case 5: /* A new session, in which patches are exchanged or not. */
+        tnet.nodes[node].has_links = tnet.nodes[other].has_links = value % 2 == 1;
+        tnet_connect(node, other);
+        break;
     case 6: msy_transfer_cancel(transfer, TNET_SPACE, fetch.root.id); break;
     case 7: msy_transfer_cancel_waited(transfer, TNET_SPACE, fetch.root.id); break;
     case 8: tnet_budget(node, value % 16 * (64 * KIB), value / 16 * (64 * KIB)); break;

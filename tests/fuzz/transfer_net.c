@@ -191,6 +191,7 @@ static void node_event(unsigned index, unsigned peer, struct msy_content_link ev
 {
     struct tnet_node *node = &tnet.nodes[index];
     event.link = peer;
+    event.has_links = node->has_links && tnet.nodes[peer].has_links;
     event.space = TNET_SPACE;
     event.rtt_us = 2000 * tnet.latency_ms;
     event.device[0] = tnet.nodes[peer].device;

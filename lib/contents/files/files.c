@@ -36,6 +36,7 @@
 #include "node/git_ignore.h"
 #include "node/services.h"
 #include "node/sharer_hooks.h"
+#include "patch/patch.h"
 
 /* ---- Opening and closing ---- */
 
@@ -639,6 +640,7 @@ const struct msy_service msy_files_service = {
     .phase = {[MSY_SERVICE_CLOSE] = files_stop, [MSY_SERVICE_FINI] = files_fini}};
 
 const struct msy_files_hooks msy_files_hooks = {.health = files_health,
+                                                .has_links = msy_patch_is_enabled,
                                                 .committed = msy_worker_committed,
                                                 .link = msy_worker_post,
                                                 .remain = files_remain,

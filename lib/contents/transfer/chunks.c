@@ -23,11 +23,38 @@ meshsync_status msy_xfer_read(struct xfer_space *space, const struct msy_content
     return status;
 }
 
+void msy_xfer_chunks_gained(struct xfer_fetch *fetch, struct msy_byte_span span, uint64_t bytes)
+{
+    struct xfer_space *space = fetch->space;
+    struct msy_transfer *transfer = space->transfer;
+    msy_xfer_exclude(fetch, &fetch->missing, span);
+    msy_xfer_exclude(fetch, &fetch->rare, span);
+    fetch->stored_bytes += bytes;
+    fetch->attempts = 0;
+    if (xfer_contains(span, fetch->remnant_span.end - 1)) {
+        msy_xfer_remnant_drop(fetch);
+    }
+    msy_xfer_jobs_release(fetch, span);
+    space->stored_bytes += bytes;
+    space->has_gained = true;
+    space->sync_us = xfer_min(space->sync_us, transfer->now_us + CHUNKS_SYNC_US);
+    (void)msy_xfer_rate_add(&space->store_rate, bytes, transfer->now_us, XFER_SECOND_US / 4);
+    XFER_EACH (xfer_job, watcher, &fetch->watchers, in_fetch) {
+        if (watcher->spans.count < MSY_CONTENT_SPANS_MAX &&
+            msy_spans_add(space->alloc, &watcher->spans, span)) {
+            msy_xfer_append(&watcher->peer->reporting, &watcher->in_peer, watcher);
+        }
+    }
+    msy_xfer_fetch_changed(fetch);
+    if (!fetch->is_patch) {
+        transfer->port.readable(transfer->port.user, space->number, &fetch->root);
+    }
+}
+
 static void chunks_write(struct xfer_fetch *fetch, uint64_t offset, meshsync_bytes bytes,
                          uint64_t repeats)
 {
     struct xfer_space *space = fetch->space;
-    struct msy_transfer *transfer = space->transfer;
     if (bytes.len == 0) {
         return;
     }
@@ -36,32 +63,16 @@ static void chunks_write(struct xfer_fetch *fetch, uint64_t offset, meshsync_byt
         repeats = CHUNKS_REPEATS_MAX;
     }
     struct msy_byte_span span = xfer_span(offset, offset + bytes.len * repeats);
+    /* An erasure drops the link of a patch, and must not be undone by the bytes on their way. */
+    struct msy_cstore_link link;
     if (!msy_spans_overlap(&fetch->missing, span) ||
+        (fetch->is_patch &&
+         !msy_xfer_check(fetch, msy_cstore_link_of_patch(space->store, &fetch->root, &link))) ||
         !msy_xfer_check(fetch, msy_cstore_write(space->store, &fetch->root, offset, bytes, repeats,
                                                 &fetch->is_complete))) {
         return;
     }
-    msy_xfer_exclude(fetch, &fetch->missing, span);
-    msy_xfer_exclude(fetch, &fetch->rare, span);
-    fetch->stored_bytes += xfer_length(span);
-    fetch->attempts = 0;
-    if (xfer_contains(span, fetch->remnant_span.end - 1)) {
-        msy_xfer_remnant_drop(fetch);
-    }
-    msy_xfer_jobs_release(fetch, span);
-    space->stored_bytes += xfer_length(span);
-    space->has_gained = true;
-    space->sync_us = xfer_min(space->sync_us, transfer->now_us + CHUNKS_SYNC_US);
-    (void)msy_xfer_rate_add(&space->store_rate, xfer_length(span), transfer->now_us,
-                            XFER_SECOND_US / 4);
-    XFER_EACH (xfer_job, watcher, &fetch->watchers, in_fetch) {
-        if (watcher->spans.count < MSY_CONTENT_SPANS_MAX &&
-            msy_spans_add(space->alloc, &watcher->spans, span)) {
-            msy_xfer_append(&watcher->peer->reporting, &watcher->in_peer, watcher);
-        }
-    }
-    msy_xfer_fetch_changed(fetch);
-    transfer->port.readable(transfer->port.user, space->number, &fetch->root);
+    msy_xfer_chunks_gained(fetch, span, xfer_length(span));
 }
 
 bool msy_xfer_chunks_store(struct xfer_fetch *fetch, const struct xfer_chunks *chunks,

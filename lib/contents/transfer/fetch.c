@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The life cycle of fetches: admitting, retrying, syncing and reporting them. */
-#include "transfer/machine.h"
+#include "transfer/patches.h"
 
 enum {
     /* Active large contents of one priority. More than the minimum are admitted only while they
@@ -24,8 +24,11 @@ enum {
 static void fetch_finish(struct xfer_fetch *fetch, meshsync_status status)
 {
     const struct msy_transfer_port *port = &fetch->space->transfer->port;
+    const bool is_patch = fetch->is_patch;
     msy_xfer_fetch_enter(fetch, XFER_IDLE);
-    port->finished(port->user, fetch->space->number, &fetch->root, status);
+    if (!is_patch) {
+        port->finished(port->user, fetch->space->number, &fetch->root, status);
+    }
 }
 
 static bool fetch_is_waited(const struct xfer_fetch *fetch)
@@ -212,7 +215,7 @@ static void fetch_stall(struct xfer_fetch *fetch)
     space->retry_us = xfer_min(space->retry_us, fetch_retry_us(fetch));
     if (space->stalled.count >
             1 + xfer_room(space->transfer, FETCH_STALLED_MAX) / space->transfer->spaces.count &&
-        !fetch_is_waited(fetch)) {
+        !fetch_is_waited(fetch) && !fetch->is_patch) {
         space->evicted_us = space->evicted++ == 0 ? space->transfer->now_us : space->evicted_us;
         space->evicted_have_news |= fetch->has_news;
         fetch_finish(fetch, MESHSYNC_E_NOT_FOUND);
@@ -237,6 +240,7 @@ static void fetch_advance(struct xfer_fetch *fetch)
         space->sync_us = xfer_min(space->sync_us, space->transfer->now_us + FETCH_SYNC_US);
         return;
     }
+    msy_xfer_patching_review(fetch);
     bool is_waiting = msy_xfer_search(fetch);
     const struct xfer_want *want = msy_xfer_first(&fetch->wants);
     if (want == NULL) {
@@ -248,10 +252,10 @@ static void fetch_advance(struct xfer_fetch *fetch)
     }
 }
 
-static bool fetch_serves_peer(const struct xfer_fetch *fetch)
+static bool fetch_is_awaited(const struct xfer_fetch *fetch)
 {
     XFER_EACH (xfer_want, want, &fetch->wants, in_fetch) {
-        if (want->job != NULL) {
+        if (want->job != NULL || want->patching != NULL) {
             return true;
         }
     }
@@ -272,8 +276,8 @@ static void fetch_review_changed(struct xfer_space *space)
             fetch_advance(fetch);
         } else if (fetch->state != XFER_SYNCING && fetch->wants.count == 0) {
             msy_xfer_fetch_enter(fetch, XFER_IDLE);
-        } else if (fetch->state == XFER_QUEUED && fetch_serves_peer(fetch)) {
-            /* The active fetches may be waiting for that very peer, so this cannot queue. */
+        } else if (fetch->state == XFER_QUEUED && fetch_is_awaited(fetch)) {
+            /* The active fetches may be waiting for that peer or patch, so this cannot queue. */
             fetch_activate(fetch);
         }
     }

@@ -20,7 +20,7 @@
 
 #include "base/entropy.h"
 #include "content/content.h"
-#include "content_store/content_store.h"
+#include "content_store/links.h"
 #include "transfer/containers.h"
 #include "transfer/transfer.h"
 
@@ -28,8 +28,9 @@ enum {
     XFER_LANES = 8,      /* Each priority has a lane for small contents, then one for large ones. */
     XFER_FAMILIES = 256, /* The fetches of further families do not take turns. */
     XFER_BUCKETS = 4096,
-    XFER_SPARES = 12,   /* Buffers of sent messages: as many as the mesh's queue holds. */
-    XFER_VISITS = 2048, /* Remembered queries of other devices: the batches of eight askers. */
+    XFER_SIZE_CLASSES = 2, /* Patches that are built, and that are applied, at a time. */
+    XFER_SPARES = 12,      /* Buffers of sent messages: as many as the mesh's queue holds. */
+    XFER_VISITS = 2048,    /* Remembered queries of other devices: the batches of eight askers. */
     XFER_AMPLE_BYTES = 128 << 20, /* A node with less memory gets a part of each limit. */
     XFER_ENCODINGS = 8,           /* Contents whose tensor map and codec are remembered. */
     XFER_WANTS_MAX = 1024,        /* Open ranges of one content, and as many again for peers. */
@@ -63,7 +64,8 @@ struct xfer_want {
     struct msy_byte_span range;
     struct xfer_job *job;       /* The FORWARD that it serves, or NULL for this node's own want. */
     struct xfer_queue forwards; /* Open FORWARD requests. */
-    struct xfer_source *first_hub; /* The source that was asked first, or NULL. */
+    struct xfer_patching *patching; /* Of the fetch that needs this patch, or NULL. */
+    struct xfer_source *first_hub;  /* The source that was asked first, or NULL. */
     uint64_t asked_us;
     enum xfer_stage stage;
     uint8_t priority;
@@ -137,7 +139,7 @@ struct xfer_fetch {
     bool has_turn, was_helped;
     bool is_outbound;  /* Its caller takes the file, and syncs that itself. */
     bool is_successor; /* A member of its family was complete when its turn began. */
-    bool is_forwarded; /* A peer started it, so it takes none of the owner's room. */
+    bool is_forwarded; /* A peer or a fetch started it, so it takes none of the owner's room. */
     bool is_chunked;   /* Otherwise one request fetches everything, without lists. */
     bool is_delegated; /* Its only source is a rival, which gets it from the complete peer. */
     bool is_wide;      /* All peers are asked, not only the most promising one. */
@@ -146,6 +148,11 @@ struct xfer_fetch {
     bool has_news;     /* Asking again may succeed. */
 
     bool has_met_damage; /* A source has sent bytes that failed verification. */
+
+    struct xfer_patching *patching;
+    struct xfer_spans inquired; /* Serial numbers of the peers that get no further LINKS. */
+    bool has_inquired, has_failed_path, has_damaged_base;
+    bool is_patch; /* The owner does not know of it. */
 };
 
 /* How a changed range lies in the base. An edge is anchored if an identical chunk adjoins it. */
@@ -164,8 +171,9 @@ struct xfer_cut {
 struct xfer_request {
     struct xfer_link in_owner, in_arrived;
     struct xfer_peer *peer;
-    struct xfer_source *source; /* NULL for HOLDS, and once cancelled. */
+    struct xfer_source *source; /* NULL for HOLDS and LINKS, and once cancelled. */
     struct xfer_query *query;
+    struct xfer_inquiry *inquiry;
     struct msy_byte_span range, claim; /* The claim also covers the repeats of a chunk. */
     struct msy_content_root node;      /* Of a LIST. */
     struct xfer_anchors anchors;
@@ -205,6 +213,20 @@ struct xfer_job {
     uint8_t distance;          /* The largest that was reported for a FORWARD. */
     uint8_t window_bits;       /* Unless 0, a FORWARD covers only 2^window_bits bytes. */
     bool is_checked, is_cached, is_partial, is_descent;
+    bool has_built; /* Of a LINKS: a build has ended while it waited. */
+};
+
+/* Links from a base to a target, in the order in which they are applied. */
+struct xfer_path {
+    uint32_t count;
+    struct msy_cstore_link links[MSY_CONTENT_PATH_MAX];
+};
+
+/* Builds one patch at a time for the LINKS jobs in its queue. */
+struct xfer_builder {
+    struct xfer_queue jobs;
+    struct msy_cstore_link_job *work;
+    struct msy_get_record get; /* Names the target and the base of `work`. */
 };
 
 /* Records of one type that will form a message. */
@@ -225,7 +247,7 @@ struct xfer_peer {
     struct xfer_output control, paced;
     uint64_t rtt_us, heard_us, summary_us, serial;
     uint32_t link;
-    bool has_failed, is_busy, needs_summary, read_key;
+    bool has_failed, is_busy, needs_summary, read_key, has_links;
 
     /* Fetching from the peer. */
     struct xfer_slots requests;
@@ -292,6 +314,10 @@ struct xfer_space {
     struct xfer_queue queued[XFER_LANES], active[XFER_LANES], stalled, syncing;
     struct xfer_queue deferred[XFER_LANES]; /* QUEUED fetches that wait for a turn. */
     struct xfer_family families[XFER_FAMILIES];
+    struct xfer_queue asked_links; /* LINKS jobs that wait for neither a builder nor an inquiry. */
+    struct xfer_queue inquiries;   /* Those on behalf of peers. */
+    struct xfer_queue applying[XFER_SIZE_CLASSES];
+    struct xfer_builder builders[XFER_SIZE_CLASSES];
     bool has_free_turn[XFER_LANES];
     struct msy_transfer_summary summary;
     struct xfer_rate store_rate;
@@ -312,7 +338,7 @@ struct xfer_encoding {
     struct msy_tensor_map tensors;
     struct msy_codec_choice choice;
 };
-/* A recent search for a peer that found nothing. */
+/* A recent search for a peer that found nothing, or a patch that saved nothing. */
 struct xfer_failure {
     uint64_t key, until_us;
 };
@@ -326,6 +352,7 @@ struct msy_transfer {
     struct xfer_queue arrived; /* Requests for whole contents that only await verification. */
     uint64_t arrived_chunks;   /* They have at most this many chunks. */
     struct msy_buf bytes, list, matches, spans; /* Scratch. */
+    struct xfer_path path;                      /* Scratch. */
     struct msy_buf spares[XFER_SPARES];
     uint32_t spares_count;
     uint64_t now_us, due_us, salt, serial;
@@ -372,6 +399,11 @@ static inline bool xfer_is_metered(const struct xfer_fetch *fetch, const struct 
 static inline bool xfer_has_one_route(const struct xfer_fetch *fetch, const struct xfer_want *want)
 {
     return fetch->space->peers.count == (want->job != NULL ? 2u : 1u);
+}
+
+static inline bool xfer_is_holder_query(enum msy_get_kind kind)
+{
+    return kind == MSY_GET_HOLDS || kind == MSY_GET_TAKE_OVER;
 }
 
 static inline bool xfer_has_all(const struct xfer_peer *peer)
@@ -466,6 +498,11 @@ bool msy_xfer_forwards_for(const struct xfer_fetch *fetch, const struct xfer_pee
 /* Queues the held jobs again that may need `span`. */
 void msy_xfer_jobs_release(struct xfer_fetch *fetch, struct msy_byte_span span);
 void msy_xfer_remnant_drop(struct xfer_fetch *fetch);
+void msy_xfer_inquiry_cancel(struct xfer_inquiry *inquiry);
+/* Withdraws the want for one patch of the path, if there is one. */
+void msy_xfer_patching_end_want(struct xfer_patching *patching, uint32_t index);
+/* Does nothing unless the fetch is patching. */
+void msy_xfer_patching_end(struct xfer_fetch *fetch);
 
 /* chunks.c: verifying and storing. */
 
@@ -475,6 +512,8 @@ struct xfer_chunks {
     uint32_t count;
     struct msy_content_root roots[XFER_PART_CHUNKS_MAX];
 };
+/* Notes that a span is stored, of which `bytes` are new. */
+void msy_xfer_chunks_gained(struct xfer_fetch *fetch, struct msy_byte_span span, uint64_t bytes);
 /* Stores the chunks whose bytes in `data` match their hashes. Returns false if any does not. */
 bool msy_xfer_chunks_store(struct xfer_fetch *fetch, const struct xfer_chunks *chunks,
                            const uint8_t *data);
@@ -578,15 +617,27 @@ void msy_xfer_fetches_sync(struct xfer_space *space);
 /* Makes all fetches search again without delay. */
 void msy_xfer_fetches_wake(struct xfer_space *space);
 
+/* permitted.c: what members may read. */
+
+/* True if the space uses a content, so that members may learn of it and read it. */
+bool msy_xfer_is_used(struct xfer_space *space, const struct msy_content_root *root,
+                      struct msy_cstore_info *info);
+/* True if members may read a patch between these contents, which reveals both. */
+bool msy_xfer_may_reveal(struct xfer_space *space, const struct msy_content_root *target,
+                         const struct msy_content_root *base);
+/* Gets the link of such a patch. */
+bool msy_xfer_patch_link(struct xfer_space *space, const struct msy_content_root *patch,
+                         struct msy_cstore_link *link);
+/* True for a used content, and for such a patch if the peer has LINKS. */
+bool msy_xfer_may_serve(const struct xfer_peer *peer, const struct msy_content_root *root,
+                        struct msy_cstore_info *info);
+
 /* serve.c and serve_pieces.c: jobs. */
 
 bool msy_xfer_on_get(struct xfer_peer *peer, struct msy_cursor *in);
 bool msy_xfer_on_cancel(struct xfer_peer *peer, struct msy_cursor *in);
 bool msy_xfer_on_corrupt(struct xfer_peer *peer, struct msy_cursor *in);
 void msy_xfer_on_sent(struct xfer_peer *peer, const struct msy_content_link *sent);
-/* True if the space uses a content, so that members may learn of it and read it. */
-bool msy_xfer_may_serve(struct xfer_space *space, const struct msy_content_root *root,
-                        struct msy_cstore_info *info);
 /* Sends the unreported spans of a watch. */
 void msy_xfer_report(struct xfer_job *watch);
 void msy_xfer_serve(struct xfer_peer *peer);

@@ -3,7 +3,7 @@
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "base/state_transitions.h"
-#include "transfer/machine.h"
+#include "transfer/patches.h"
 
 #define FROM_ANY (MSY_SM_BIT(XFER_IDLE) | MSY_SM_BIT(XFER_QUEUED))
 static const struct msy_sm_row fetch_states[] = {
@@ -137,6 +137,7 @@ static void request_detach(struct xfer_request *request)
     request->data = NULL;
     request->source = NULL;
     request->query = NULL;
+    request->inquiry = NULL;
 }
 
 void msy_xfer_request_cancel(struct xfer_request *request)
@@ -277,7 +278,7 @@ struct xfer_want *msy_xfer_want_new(struct xfer_fetch *fetch, struct msy_byte_sp
     msy_xfer_insert(&fetch->wants, next != NULL ? &next->in_fetch : NULL, &want->in_fetch, want);
     want_raise_parts(fetch, want);
     if (fetch->state == XFER_IDLE) {
-        fetch->is_forwarded = job != NULL;
+        fetch->is_forwarded = job != NULL || fetch->is_patch;
     }
     if (fetch->state != XFER_ACTIVE) {
         msy_xfer_fetch_enter(fetch, XFER_QUEUED);
@@ -307,10 +308,23 @@ void msy_xfer_jobs_release(struct xfer_fetch *fetch, struct msy_byte_span span)
     }
 }
 
+static void want_leave_patching(struct xfer_want *want)
+{
+    for (uint32_t i = 0; i < MSY_CONTENT_PATH_MAX; i++) {
+        if (want->patching->wants[i] == want) {
+            want->patching->wants[i] = NULL;
+        }
+    }
+    msy_xfer_fetch_changed(want->patching->fetch);
+}
+
 static void want_free(struct xfer_fetch *fetch, struct xfer_want *want)
 {
     requests_cancel(&want->forwards, NULL);
     msy_xfer_unlink(&want->in_fetch);
+    if (want->patching != NULL) {
+        want_leave_patching(want);
+    }
     if (want->job != NULL) {
         const bool has_more = msy_xfer_forwards_for(fetch, want->job->peer);
         msy_xfer_jobs_release(fetch, has_more ? want->range : xfer_span(0, fetch->root.size));
@@ -392,12 +406,51 @@ void msy_xfer_job_end(struct xfer_job *job, enum msy_have_state state)
 {
     struct xfer_peer *peer = job->peer;
     bool has_start = state == MSY_HAVE_ALL && job->get.kind == MSY_GET_WATCH;
-    if (state <= MSY_HAVE_PAUSED && job->get.kind < MSY_GET_HOLDS) {
+    if (state <= MSY_HAVE_PAUSED && !xfer_is_holder_query(job->get.kind)) {
         xfer_owe_retry(peer, job->get.kind == MSY_GET_FORWARD);
     }
     uint8_t value = state == MSY_HAVE_FORWARDED ? job->window_bits : 0;
     msy_xfer_have(peer, job->get.number, state, has_start ? job_suggest_start(job) : value);
     msy_xfer_job_free(job);
+}
+
+/* Patchings. */
+
+void msy_xfer_inquiry_cancel(struct xfer_inquiry *inquiry)
+{
+    requests_cancel(&inquiry->requests, NULL);
+}
+
+void msy_xfer_patching_end_want(struct xfer_patching *patching, uint32_t index)
+{
+    struct xfer_want *want = patching->wants[index];
+    if (want != NULL) {
+        want->patching = NULL;
+        patching->wants[index] = NULL;
+        msy_xfer_want_end(
+            msy_xfer_fetch_find(patching->fetch->space, &patching->path->links[index].patch), want,
+            MSY_HAVE_NOTHING);
+    }
+}
+
+void msy_xfer_patching_end(struct xfer_fetch *fetch)
+{
+    struct xfer_patching *patching = fetch->patching;
+    struct xfer_space *space = fetch->space;
+    if (patching == NULL) {
+        return;
+    }
+    msy_xfer_inquiry_cancel(&patching->inquiry);
+    msy_cstore_link_job_free(patching->job);
+    for (uint32_t i = 0; patching->path != NULL && i < patching->path->count; i++) {
+        msy_xfer_patching_end_want(patching, i);
+        msy_cstore_release(space->store, &patching->path->links[i].patch);
+    }
+    msy_xfer_unlink(&patching->in_space);
+    msy_free(space->alloc, patching->path, sizeof *patching->path);
+    msy_free(space->alloc, patching, sizeof *patching);
+    fetch->patching = NULL;
+    msy_xfer_fetch_changed(fetch);
 }
 
 /* Fetches. */
@@ -503,6 +556,8 @@ void msy_xfer_base_drop(struct xfer_fetch *fetch)
 static void fetch_deactivate(struct xfer_fetch *fetch)
 {
     struct msy_alloc *alloc = fetch->space->alloc;
+    msy_xfer_patching_end(fetch);
+    fetch->has_inquired = false;
     XFER_EACH (xfer_source, source, &fetch->sources, in_fetch) {
         msy_xfer_source_free(source);
     }
@@ -533,6 +588,7 @@ static void fetch_reset(struct xfer_fetch *fetch)
         msy_xfer_want_end(fetch, want, MSY_HAVE_NOTHING);
     }
     msy_xfer_remnant_drop(fetch);
+    msy_spans_clear(fetch->space->alloc, &fetch->inquired);
     if (fetch->is_held) {
         msy_cstore_release(fetch->space->store, &fetch->root);
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides which bytes to request from a peer, and keeps enough requests open to fill its link. */
-#include "transfer/machine.h"
+#include "transfer/patches.h"
 
 enum {
     PLAN_WINDOW_BYTES = 8 << 20,         /* Requested at once in a lane, whatever the rate. */
@@ -385,7 +385,7 @@ static void plan_source(struct xfer_source *source, unsigned lane)
                             source);
             return;
         }
-        if (msy_xfer_want_is_allowed(fetch, want) &&
+        if (!xfer_awaits_patches(fetch, want) && msy_xfer_want_is_allowed(fetch, want) &&
             ((msy_xfer_source_is_usable(source) && plan_choose(&plan)) ||
              plan_choose_early(&plan)) &&
             plan_start(&plan)) {

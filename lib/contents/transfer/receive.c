@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Handles the answers to this node's requests: PIECE and HAVE records. */
-#include "transfer/machine.h"
+#include "transfer/patches.h"
 
 enum {
     RECEIVE_SAMPLE_US = 10000, /* With one round trip, the least time over which a rate is taken. */
@@ -336,6 +336,9 @@ static void receive_end(struct xfer_request *request, const struct msy_have_reco
 
 static bool receive_is_answer(enum msy_get_kind kind, enum msy_have_state state)
 {
+    if (kind == MSY_GET_LINKS || state == MSY_HAVE_PATH) {
+        return kind == MSY_GET_LINKS && (state <= MSY_HAVE_ALL || state == MSY_HAVE_PATH);
+    }
     return state <= MSY_HAVE_PAUSED || (state == MSY_HAVE_ALL && kind >= MSY_GET_WATCH) ||
            (kind == MSY_GET_WATCH && state == MSY_HAVE_SPANS) ||
            (kind >= MSY_GET_HOLDS && (state == MSY_HAVE_RETAINED || state >= MSY_HAVE_HOLDER)) ||
@@ -376,6 +379,9 @@ bool msy_xfer_on_have(struct xfer_peer *peer, struct msy_cursor *in)
     peer->unanswered -= !request->is_answered;
     request->is_answered = true;
     request->is_descent = false;
+    if (request->kind == MSY_GET_LINKS) {
+        return msy_xfer_on_path(request, &have);
+    }
     if (request->kind >= MSY_GET_HOLDS) {
         msy_xfer_on_holder(request, &have);
     }

@@ -6,7 +6,7 @@
  * Forwarding cannot deadlock. An unconfirmed FORWARD waits only for FORWARDs with fewer hops. A
  * confirmed one reports its distance to a source, which in a cycle grows until it hits the limit.
  */
-#include "transfer/machine.h"
+#include "transfer/patches.h"
 
 enum {
     SEARCH_LOADED_BYTES = 1 << 20, /* A backlog from which other peers are worth trying. */
@@ -107,7 +107,7 @@ static bool search_may_delegate(const struct xfer_fetch *fetch)
 {
     const struct xfer_want *want = msy_xfer_first(&fetch->wants);
     return fetch->wants.count == 1 && want->job == NULL && want->priority != MSY_TRANSFER_WAITED &&
-           !fetch->is_chunked && !fetch->is_wide && !fetch->has_base &&
+           !fetch->is_chunked && !fetch->is_wide && !fetch->has_base && !fetch->is_patch &&
            fetch->space->transfer->budget_bytes == UINT64_MAX;
 }
 
@@ -415,6 +415,9 @@ static unsigned search_want(struct xfer_fetch *fetch, struct xfer_want *want)
 {
     uint64_t now_us = fetch->space->transfer->now_us;
     struct msy_byte_span missing = want->range;
+    if (xfer_awaits_patches(fetch, want)) {
+        return SEARCH_PENDING;
+    }
     if (!msy_xfer_want_is_allowed(fetch, want)) {
         return search_has_part(fetch, want) ? SEARCH_PENDING : SEARCH_FAILED;
     }
@@ -566,6 +569,8 @@ bool msy_xfer_search(struct xfer_fetch *fetch)
             has_reason = true;
             if (outcome == SEARCH_FAILED) {
                 fetch->reason = search_reason(fetch, want);
+            } else if (xfer_awaits_patches(fetch, want) && fetch->patching->stage != XFER_ASKING) {
+                fetch->reason = fetch->patching->reason;
             } else if (outcome != SEARCH_PENDING || fetch->attempts == 0) {
                 fetch->reason = MSY_TRANSFER_PROCEEDING;
             }

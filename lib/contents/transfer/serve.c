@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Accepts the requests of peers, and answers those that need no bytes. */
-#include "transfer/machine.h"
+#include "transfer/patches.h"
 
 enum {
     SERVE_SPANS_MAX = 1 << 18, /* Requested spans of one peer, which take 4 MiB. */
@@ -62,8 +62,11 @@ static bool serve_forward(struct xfer_job *job, const struct msy_cstore_info *in
     struct xfer_space *space = job->peer->space;
     struct msy_transfer *transfer = space->transfer;
     const struct msy_get_record *get = &job->get;
+    /* The rules know only the target of a patch. */
+    struct msy_cstore_link link = {.target = get->root};
     if (msy_xfer_search_is_futile(space, get) ||
-        !transfer->port.policy(transfer->port.user, space->number, &get->root,
+        (!info->is_used && !msy_xfer_patch_link(space, &get->root, &link)) ||
+        !transfer->port.policy(transfer->port.user, space->number, &link.target,
                                MSY_TRANSFER_MAY_FORWARD)) {
         return false;
     }
@@ -79,6 +82,7 @@ static bool serve_forward(struct xfer_job *job, const struct msy_cstore_info *in
         (fetch->state != XFER_ACTIVE && transfer->sources >= 2 * XFER_SOURCES_MAX)) {
         return false;
     }
+    fetch->is_patch |= !info->is_used && fetch->state == XFER_IDLE;
     if (get->has_base && fetch->state == XFER_IDLE) {
         fetch->has_base = true;
         fetch->is_base_borrowed = false;
@@ -112,8 +116,11 @@ bool msy_xfer_on_get(struct xfer_peer *peer, struct msy_cursor *in)
     if (!msy_get_record_decode(in, &peer->received_roots, &get)) {
         return false;
     }
-    if (get.kind >= MSY_GET_HOLDS && !get.has_base) {
+    if (xfer_is_holder_query(get.kind) && !get.has_base) {
         return false; /* The base of a query names its asker. */
+    }
+    if (get.kind == MSY_GET_LINKS && !peer->has_links) {
+        return false;
     }
     struct xfer_job *job = msy_xfer_slot(&peer->jobs, get.number);
     if (get.kind == MSY_GET_RAISE) {
@@ -127,15 +134,17 @@ bool msy_xfer_on_get(struct xfer_peer *peer, struct msy_cursor *in)
     if (job == NULL) {
         return false;
     }
-    if (get.kind >= MSY_GET_HOLDS) {
+    if (xfer_is_holder_query(get.kind)) {
         msy_xfer_serve_query(job);
     } else if (peer->space->transfer->serve_bytes == 0) {
         msy_xfer_job_end(job, MSY_HAVE_PAUSED);
+    } else if (get.kind == MSY_GET_LINKS) {
+        msy_xfer_append(&peer->space->asked_links, &job->in_peer, job);
     } else if (get.kind <= MSY_GET_FINE) {
         msy_xfer_job_enqueue(job);
         return serve_accept_spans(job, get.spans);
     } else {
-        bool may_serve = msy_xfer_may_serve(peer->space, &get.root, &info);
+        bool may_serve = msy_xfer_may_serve(peer, &get.root, &info);
         if (may_serve && info.is_complete) {
             msy_xfer_job_end(job, MSY_HAVE_ALL);
         } else if (!may_serve || !(get.kind == MSY_GET_WATCH ? serve_watch(job, &info)
@@ -172,14 +181,14 @@ bool msy_xfer_on_corrupt(struct xfer_peer *peer, struct msy_cursor *in)
         return false;
     }
     /* Each served request allows one complaint, so that complaints cannot multiply the work. */
-    if (peer->complaints_left == 0 || !msy_xfer_may_serve(space, &root, &info)) {
+    if (peer->complaints_left == 0 || !msy_xfer_may_serve(peer, &root, &info)) {
         return true;
     }
     peer->complaints_left--;
     struct msy_cstore_range range = {span.first, span.end};
     xfer_owe_retry(peer, false);
     if (msy_cstore_verify(space->store, &root, &range, &damaged_bytes) == MESHSYNC_OK &&
-        damaged_bytes > 0) {
+        damaged_bytes > 0 && info.is_used) {
         port->damaged(port->user, space->number, &root);
     }
     /* The rest of the content is still good, and the peer should ask for it. */

@@ -16,13 +16,6 @@ enum {
     PIECES_COMPLAINTS_MAX = 64    /* CORRUPT records in a row that cause a check. */
 };
 
-bool msy_xfer_may_serve(struct xfer_space *space, const struct msy_content_root *root,
-                        struct msy_cstore_info *info)
-{
-    return root->size > MSY_CONTENT_INLINE_BYTES_MAX &&
-           msy_cstore_info(space->store, root, info) == MESHSYNC_OK && info->is_used;
-}
-
 /* A busy host achieves less than its link carries. TCP measures only the first hop of a forwarded
  * port, so the load must explain the difference. */
 static bool pieces_link_is_fast(const struct xfer_peer *peer)
@@ -253,7 +246,7 @@ static bool pieces_check(struct xfer_job *job)
 {
     struct xfer_space *space = job->peer->space;
     struct msy_cstore_info info;
-    if (!msy_xfer_may_serve(space, &job->get.root, &info) ||
+    if (!msy_xfer_may_serve(job->peer, &job->get.root, &info) ||
         (!info.is_complete && info.present_bytes == 0 && job->get.kind != MSY_GET_LIST &&
          job->get.lists == 0)) {
         return false;
@@ -262,7 +255,7 @@ static bool pieces_check(struct xfer_job *job)
     job->is_partial = !info.is_complete;
     job->is_cached = (info.flags & MSY_CSTORE_KEEP) == 0;
     /* A delta reveals its base, so the peer must be allowed to read that too. */
-    if (!msy_xfer_may_serve(space, &job->get.base, &info) || !info.is_local) {
+    if (!msy_xfer_is_used(space, &job->get.base, &info) || !info.is_local) {
         job->get.base = (struct msy_content_root){0};
     }
     return true;

@@ -2,7 +2,7 @@
 /* The entry points of the transfer state machine: spaces, peers, events and steps. */
 #include "transfer/transfer.h"
 
-#include "transfer/machine.h"
+#include "transfer/patches.h"
 
 enum {
     TRANSFER_SCRATCH_BYTES_MAX = 2 * MSY_TENSOR_HEADER_BYTES_MAX,
@@ -56,6 +56,7 @@ static void transfer_peer_up(struct xfer_space *space, const struct msy_content_
     peer->space = space;
     peer->link = event->link;
     peer->read_key = event->read_key;
+    peer->has_links = event->has_links;
     XFER_EACH (xfer_peer, other, &space->peers, in_space) {
         other->has_forwarded = false; /* The new peer may be a shorter route. */
     }
@@ -195,6 +196,7 @@ void msy_transfer_space_remove(struct msy_transfer *transfer, uint32_t space)
     XFER_EACH (xfer_fetch, fetch, &found->fetches, in_space) {
         msy_xfer_fetch_free(fetch);
     }
+    msy_xfer_serve_links_stop(found);
     msy_xfer_encodings_drop(found);
     msy_xfer_unlink(&found->in_transfer);
     msy_free(transfer->alloc, found, sizeof *found);
@@ -388,8 +390,10 @@ static void transfer_share_work(struct xfer_space *space, void (*work)(struct xf
 static void transfer_step_space(struct xfer_space *space)
 {
     struct msy_transfer *transfer = space->transfer;
+    msy_xfer_patchings_step(space);
     msy_xfer_fetches_step(space);
     msy_xfer_queries_step(space);
+    msy_xfer_serve_links(space);
     transfer_share_work(space, msy_xfer_plan);
     if (space->has_gained) {
         space->has_gained = false;
@@ -493,6 +497,7 @@ meshsync_status msy_transfer_fetch(struct msy_transfer *transfer, uint32_t space
     if (entry == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
+    entry->is_patch = false;
     if (fetch->has_base && entry->base.size == 0 && entry->trees == NULL) {
         entry->has_base = true;
         entry->is_base_borrowed = fetch->is_base_borrowed;

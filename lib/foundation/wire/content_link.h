@@ -52,6 +52,7 @@ struct msy_content_link {
     uint8_t message;
     bool paused;
     bool read_key;   /* In PEER_UP: the peer is a temporary node, which holds no copy. */
+    bool has_links;  /* In PEER_UP: the session has MSY_FEATURE_LINKS. */
     bool has_writes; /* In SENT: new changes share the link, so its queues should stay short. */
     bool is_limited; /* In SENT: metering, a quota or a rate limit applies. */
     uint64_t link_bytes_per_s; /* In SENT: a sample of what an unlimited link carries, or 0. */

@@ -67,6 +67,7 @@ enum msy_feature {
     MSY_FEATURES_REQUIRED = 0x016DF791,
 
     MSY_FEATURE_CELLS = 1 << 28, /* Spaces of version 4. */
+    MSY_FEATURE_LINKS = 1 << 29, /* The LINKS request of the content protocol. */
 
     /* The `compression` option and the limit on compression streams switch these off. */
     MSY_FEATURE_PACKED = 1 << 1,  /* PACKED. */

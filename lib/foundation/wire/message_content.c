@@ -91,7 +91,9 @@ void msy_get_record_encode(const struct msy_get_record *get, struct msy_get_cont
 {
     bool new_root = get->kind != MSY_GET_RAISE && !msy_root_same(&get->root, &context->root);
     bool new_base = get->has_base && !msy_root_same(&get->base, &context->base);
-    const enum msy_get_kind kind = get->lists > 0 ? MSY_GET_FINE : get->kind;
+    const enum msy_get_kind kind = get->lists > 0               ? MSY_GET_FINE
+                                   : get->kind == MSY_GET_LINKS ? MSY_GET_LIST
+                                                                : get->kind;
     int flags = (int)kind | get->priority << GET_PRIORITY_SHIFT | (new_root ? GET_NEW_ROOT : 0) |
                 (get->has_base ? GET_HAS_BASE : 0) | (new_base ? GET_NEW_BASE : 0);
     (void)msy_buf_append_varint(out, get->number);
@@ -110,7 +112,7 @@ void msy_get_record_encode(const struct msy_get_record *get, struct msy_get_cont
     }
     if (get->kind == MSY_GET_LIST) {
         (void)msy_buf_append(out, get->node, sizeof get->node);
-    } else if (get->kind == MSY_GET_FORWARD) {
+    } else if (get->kind == MSY_GET_FORWARD || get->kind == MSY_GET_LINKS) {
         (void)msy_buf_append_u8(out, get->hops);
     } else if (kind == MSY_GET_FINE) {
         (void)msy_buf_append_u8(out, (uint8_t)(get->lists > 0 ? 1 + get->lists : get->is_edges));
@@ -139,10 +141,11 @@ bool msy_get_record_decode(struct msy_cursor *in, struct msy_get_context *contex
         int64_t zigzag = (int64_t)record_number(in, 2 * MSY_CONTENT_BYTES_MAX);
         get->shift = zigzag % 2 == 0 ? zigzag / 2 : -(zigzag + 1) / 2;
         get->base = context->base;
+        get->kind = get->kind == MSY_GET_LIST ? MSY_GET_LINKS : get->kind;
     }
     if (get->kind == MSY_GET_LIST) {
         (void)msy_cursor_copy(in, get->node, sizeof get->node);
-    } else if (get->kind == MSY_GET_FORWARD) {
+    } else if (get->kind == MSY_GET_FORWARD || get->kind == MSY_GET_LINKS) {
         get->hops = (uint8_t)record_number(in, MSY_CONTENT_HOPS_MAX - 1);
     } else if (get->kind == MSY_GET_FINE) {
         const uint64_t mode = record_number(in, 1u + get->root.levels);
@@ -205,7 +208,22 @@ void msy_have_record_encode(const struct msy_have_record *have, struct msy_buf *
     }
     if (have->state == MSY_HAVE_HOLDER) {
         (void)msy_buf_append(out, have->device, sizeof have->device);
+    } else if (have->state == MSY_HAVE_PATH) {
+        (void)msy_buf_append(out, have->path.data, have->path.len);
     }
+}
+
+static bool record_path(struct msy_cursor *in, struct msy_have_record *have)
+{
+    have->value = (uint8_t)record_number(in, MSY_CONTENT_PATH_MAX);
+    const uint8_t *start = in->at;
+    bool is_valid = have->value > 0;
+    for (unsigned i = 0; is_valid && i < 2u * have->value; i++) {
+        struct msy_content_root root;
+        is_valid = msy_root_decode(in, &root) && root.size > MSY_CONTENT_INLINE_BYTES_MAX;
+    }
+    have->path = msy_bytes(start, (size_t)(in->at - start));
+    return is_valid;
 }
 
 bool msy_have_record_decode(struct msy_cursor *in, struct msy_have_record *have)
@@ -213,8 +231,11 @@ bool msy_have_record_decode(struct msy_cursor *in, struct msy_have_record *have)
     struct msy_byte_span hull;
     *have = (struct msy_have_record){0};
     have->number = (uint32_t)record_number(in, MSY_CONTENT_REQUESTS_MAX - 1);
-    uint64_t state = record_number(in, MSY_HAVE_MOVING);
+    uint64_t state = record_number(in, MSY_HAVE_PATH);
     have->state = (enum msy_have_state)state;
+    if (have->state == MSY_HAVE_PATH) {
+        return record_path(in, have);
+    }
     return have->state == MSY_HAVE_SPANS
                ? record_spans(in, MSY_CONTENT_SPANS_MAX, &have->spans, &hull)
                : msy_cursor_u8(in, &have->value) &&

@@ -13,7 +13,8 @@ enum {
     /* The span of a descent, which is still a part once it is widened to whole chunks. */
     MSY_CONTENT_DESCENT_BYTES_MAX = MSY_CONTENT_PART_BYTES_MAX - 2 * MSY_CHUNK_BYTES_MAX,
     MSY_CONTENT_SPANS_MAX = 4096, /* Spans in one record: the fine blocks of a part. */
-    MSY_CONTENT_HOPS_MAX = 3      /* Hubs between a requester and a source. */
+    MSY_CONTENT_HOPS_MAX = 3,     /* Hubs between a requester and a source. */
+    MSY_CONTENT_PATH_MAX = 30     /* Patches between a base and a target. */
 };
 
 struct msy_byte_span {
@@ -28,7 +29,8 @@ enum msy_get_kind {
     MSY_GET_FORWARD = 4, /* Fetch a range from your other peers. */
     MSY_GET_RAISE = 5,   /* Changes the priority of an open request. */
     MSY_GET_HOLDS = 6,
-    MSY_GET_TAKE_OVER = 7 /* As HOLDS, but the requester may then delete its copy. */
+    MSY_GET_TAKE_OVER = 7, /* As HOLDS, but the requester may then delete its copy. */
+    MSY_GET_LINKS = 8      /* Which patches lead from the base here? Sent as a LIST with a base. */
 };
 struct msy_get_record {
     uint32_t number;
@@ -68,9 +70,10 @@ enum msy_have_state {
     MSY_HAVE_FETCHING = 6, /* `value` is the distance to a source. */
     MSY_HAVE_RETRY = 7,    /* Belongs to no request. `value` hubs may pass it on. */
     /* These answer only a HOLDS or TAKE_OVER. */
-    MSY_HAVE_HOLDER = 8, /* `device` has the content. `value` is 1 for RETAINED, or 0 for ALL. */
-    MSY_HAVE_BEYOND = 9, /* One more hop would reach further devices. */
-    MSY_HAVE_MOVING = 10 /* Belongs to no request. The hub is receiving bytes for a FORWARD. */
+    MSY_HAVE_HOLDER = 8,  /* `device` has the content. `value` is 1 for RETAINED, or 0 for ALL. */
+    MSY_HAVE_BEYOND = 9,  /* One more hop would reach further devices. */
+    MSY_HAVE_MOVING = 10, /* Belongs to no request. The peer works on a FORWARD or LINKS. */
+    MSY_HAVE_PATH = 11    /* Ends a LINKS with `value` patches. */
 };
 struct msy_have_record {
     uint32_t number;
@@ -78,6 +81,7 @@ struct msy_have_record {
     uint8_t value;
     uint8_t device[32];
     meshsync_bytes spans;
+    meshsync_bytes path; /* For each patch in the order of application: its root and its target. */
 };
 
 bool msy_root_same(const struct msy_content_root *a, const struct msy_content_root *b);

@@ -184,7 +184,8 @@ static bool handshake_greeting(struct msy_mesh *mesh, struct msy_mesh_link *link
                        (link->accepted || mesh->spaces_count > MSY_SPACES_LIST_MIN);
     link->outdated = (greeting.features & MSY_FEATURES_REQUIRED) != MSY_FEATURES_REQUIRED;
     link->alone = (greeting.features & MSY_FEATURE_ALONE) != 0;
-    link->features = greeting.features & link->offered & (HANDSHAKE_FEATURES | MSY_FEATURE_MAILBOX);
+    link->features = greeting.features & link->offered &
+                     (HANDSHAKE_FEATURES | MSY_FEATURE_MAILBOX | MSY_FEATURE_LINKS);
     return true;
 }
 

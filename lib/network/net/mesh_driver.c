@@ -44,7 +44,8 @@ meshsync_status msy_network_open_mesh(struct msy_network *net, meshsync_error *e
         .metered = atomic_load(&net->metered),
         .exchange = port->options->exchange,
         .full_until_ms = net->full_until_ms,
-        .offer.features = port->mailbox != NULL ? MSY_FEATURE_MAILBOX : 0,
+        .offer.features = (port->mailbox != NULL ? MSY_FEATURE_MAILBOX : 0) |
+                          (port->has_links ? MSY_FEATURE_LINKS : 0),
         /* These features keep state for each device, and many nodes share a read key. */
         .offer.lacks = port->is_read_key ? MSY_FEATURE_MEMBERS | MSY_FEATURE_NEAR |
                                                MSY_FEATURE_SINCE | MSY_FEATURE_SITE

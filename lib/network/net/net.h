@@ -33,6 +33,7 @@ struct msy_net_port {
     const struct msy_identity *identity;
     struct msy_addrfile *addrfile;
     bool is_read_key;
+    bool has_links; /* The node exchanges patches. */
 
     void *node; /* Passed to the callbacks below, which never block. */
     /* Notifies the application. May be called on any thread. `message` may be NULL. */

@@ -180,7 +180,10 @@ static void content_review(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
     if (!state->up && ready && state->theirs % 2 == 1 && state->confirmed == state->ours) {
         state->up = true;
-        content_report(mesh, link, channel, (struct msy_content_link){.type = MSY_CONTENT_PEER_UP});
+        content_report(
+            mesh, link, channel,
+            (struct msy_content_link){.type = MSY_CONTENT_PEER_UP,
+                                      .has_links = (link->features & MSY_FEATURE_LINKS) != 0});
     }
 }
 

@@ -31,6 +31,8 @@ struct msy_new_tag {
 struct msy_files_hooks {
     /* Returns the worst state of the open content stores. */
     enum msy_health (*health)(meshsync_node *node);
+    /* True if the node exchanges patches with its peers. */
+    bool (*has_links)(void);
     /* These two never block. */
     void (*committed)(meshsync_node *node);
     meshsync_status (*link)(meshsync_node *node, const struct msy_content_link *event);

@@ -100,6 +100,7 @@ struct msy_net_port msy_node_net_port(meshsync_node *node)
         .identity = node->identity,
         .addrfile = node->remember,
         .is_read_key = node->is_read_key,
+        .has_links = msy_files_hooks.has_links(),
         .node = node,
         .notice = port_notice,
         .submit = port_submit,

@@ -203,6 +203,7 @@ struct schedule {
     uint8_t *data[CONTENTS];
     struct msy_content_root roots[CONTENTS];
     bool wanted[NODES][CONTENTS];
+    const struct msy_content_root *bases[NODES]; /* NULL for a random one each time. */
 };
 
 static unsigned below(uint64_t bound)
@@ -236,7 +237,9 @@ static void random_step(struct schedule *schedule, bool fails_memory)
     case 8:
     case 9:
     case 10:
-        tnet_fetch(node, root, &schedule->roots[below(CONTENTS)]);
+        tnet_fetch(node, root,
+                   schedule->bases[node] != NULL ? schedule->bases[node]
+                                                 : &schedule->roots[below(CONTENTS)]);
         schedule->wanted[node][content] = true;
         break;
     case 11:
@@ -264,7 +267,24 @@ static void heal(const struct schedule *schedule)
     }
 }
 
-static void run_schedule(uint64_t seed)
+/* One node gets the large versions, and most get a base. With some seeds, one has no LINKS. */
+static void offer_patches(struct schedule *schedule)
+{
+    const unsigned without = below(2 * NODES), sender = below(NODES);
+    for (unsigned c = 2; c < CONTENTS; c++) {
+        tnet_add(sender, schedule->data[c], schedule->roots[c].size);
+    }
+    for (unsigned i = 0; i < NODES; i++) {
+        const unsigned base = 2 + below(2);
+        tnet.nodes[i].has_links = i != without;
+        if (below(4) > 0) {
+            tnet_add(i, schedule->data[base], schedule->roots[base].size);
+            schedule->bases[i] = &schedule->roots[base];
+        }
+    }
+}
+
+static void run_schedule(uint64_t seed, bool has_patches)
 {
     static const size_t sizes[CONTENTS] = {5000, 100000, 400000, 1100000, 1300000};
     struct schedule schedule = {0};
@@ -280,6 +300,9 @@ static void run_schedule(uint64_t seed)
             memcpy(schedule.data[c] + below(1000), schedule.data[c - 1], sizes[c - 1]);
         }
         schedule.roots[c] = tnet_add(below(NODES), schedule.data[c], sizes[c]);
+    }
+    if (has_patches) {
+        offer_patches(&schedule);
     }
     for (unsigned steps = 10 + below(150); steps > 0; steps--) {
         random_step(&schedule, fails_memory);
@@ -303,7 +326,16 @@ static void every_fetch_completes_once_the_faults_end(void **state)
     (void)state;
     uint64_t count = number_of("MESHSYNC_SCHEDULES", 10000) / 100;
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
-        run_schedule(number_of("MESHSYNC_SEED", 1) + i);
+        run_schedule(number_of("MESHSYNC_SEED", 1) + i, false);
+    }
+}
+
+static void every_fetch_completes_with_patches_too(void **state)
+{
+    (void)state;
+    uint64_t count = number_of("MESHSYNC_SCHEDULES", 10000) / 1000;
+    for (uint64_t i = 0; tries_go_on(i, &count); i++) {
+        run_schedule(number_of("MESHSYNC_SEED", 1) + i, true);
     }
 }
 
@@ -319,6 +351,7 @@ int main(void)
         cmocka_unit_test(a_cycle_gives_up_when_its_source_leaves_and_resumes_when_it_returns),
         cmocka_unit_test(a_futile_search_of_a_full_mesh_ends_quickly),
         cmocka_unit_test(every_fetch_completes_once_the_faults_end),
+        cmocka_unit_test(every_fetch_completes_with_patches_too),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
