@@ -322,6 +322,6 @@ RESERVED_OK = (r"__(atomic|builtin|sync)_\w+", r"__attribute__", r"__FILE__", r"
                r"__int128", r"_Static_assert", r"_Bool", r"_Alignas", r"_Alignof", r"_Atomic",
                r"_Noreturn", r"_Thread_local", r"_Generic", r"_GNU_SOURCE", r"_FORTIFY_SOURCE",
                r"RD_KAFKA_RESP_ERR__\w+", r"_private",  # Declared by librdkafka.
-               r"_pdep_u64",
+               r"_pdep_u64", r"__OPTIMIZE__",
                r"_mm\d*_\w+", r"__m\d+i?", r"_exit", r"_SC_\w+", r"_IO\w*", r"__SIZEOF_\w+__",
                r"__typeof__", r"__thread", r"__asm__", r"__GLIBC__")

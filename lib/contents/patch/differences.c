@@ -156,10 +156,10 @@ MSY_WORD_INLINE void diff_sort(struct diff_words *words, size_t width)
 {
     const uint8_t *groups = words->work->groups, *source = words->source, *target = words->target;
     uint8_t *sorted = words->work->sorted;
-    uint32_t next[DIFF_GROUPS];
+    uint32_t *next = words->work->counts[0];
     diff_group_words(words, width);
     diff_count_groups(words);
-    memcpy(next, words->first, sizeof next);
+    memcpy(next, words->first, DIFF_GROUPS * sizeof *next);
 #pragma GCC unroll 4
     for (size_t i = 0, count = words->count; i < count; i++) {
         msy_word_put(sorted, next[groups[i]]++, width,
@@ -174,7 +174,7 @@ MSY_WORD_INLINE bool diff_apply_sorting(struct diff_words *words, size_t width,
     uint8_t *sorted = words->work->sorted;
     struct diff_input in = *input; /* A local copy stays in registers. */
     struct diff_group group;
-    uint32_t next[DIFF_GROUPS];
+    uint32_t *next = words->work->counts[0];
     diff_group_words(words, width);
     diff_count_groups(words);
     memset(sorted, 0, words->count * width);
@@ -192,7 +192,7 @@ MSY_WORD_INLINE bool diff_apply_sorting(struct diff_words *words, size_t width,
             msy_word_put(sorted, (size_t)at, width, diff_get_value(&in, group.is_dense));
         }
     }
-    memcpy(next, words->first, sizeof next);
+    memcpy(next, words->first, DIFF_GROUPS * sizeof *next);
 #pragma GCC unroll 4
     for (size_t i = 0, count = words->count; i < count; i++) {
         msy_word_put(bytes, i, width,
@@ -378,12 +378,6 @@ bool msy_differences_have_vectors(void)
 
 /* Encoding. */
 
-/* Where the tokens of each group end. */
-struct diff_ends {
-    uint32_t gaps[DIFF_GROUPS], values[DIFF_GROUPS];
-    size_t bits_bytes;
-};
-
 /* Marks the changed words of a sorted group, and returns their number. */
 MSY_WORD_INLINE uint32_t diff_mark(const uint8_t *sorted, size_t size, size_t width,
                                    uint64_t *changed)
@@ -413,7 +407,8 @@ MSY_WORD_INLINE void diff_put_sparse(struct diff_output *out, const uint8_t *sor
     }
 }
 
-MSY_WORD_INLINE void diff_tokenize(struct diff_words *words, size_t width, struct diff_ends *ends)
+/* Returns the length of the raw bits, in bytes. */
+MSY_WORD_INLINE size_t diff_tokenize(struct diff_words *words, size_t width)
 {
     struct msy_differences *work = words->work;
     struct diff_output out = {.gaps = work->gaps, .values = work->values, .bits = work->bits};
@@ -441,10 +436,10 @@ MSY_WORD_INLINE void diff_tokenize(struct diff_words *words, size_t width, struc
         } else {
             diff_put_sparse(&out, sorted, size, width, work->changed);
         }
-        ends->gaps[g] = (uint32_t)(out.gaps - work->gaps);
-        ends->values[g] = (uint32_t)(out.values - work->values);
+        work->gap_ends[g] = (uint32_t)(out.gaps - work->gaps);
+        work->value_ends[g] = (uint32_t)(out.values - work->values);
     }
-    ends->bits_bytes = (size_t)(out.bits - work->bits) + (out.pending_count > 0);
+    return (size_t)(out.bits - work->bits) + (out.pending_count > 0);
 }
 
 /* Gives each large group a frame, and thus a Huffman table. Returns SIZE_MAX beyond `room`. */
@@ -477,23 +472,20 @@ size_t msy_differences_encode(struct msy_differences *work, const uint8_t *sourc
                                .target = plain.data + layout.lead,
                                .count = (plain.len - layout.lead) / layout.width,
                                .shift = layout.shift};
-    struct diff_ends ends;
-    switch (layout.width) {
-    case 1: diff_tokenize(&words, 1, &ends); break;
-    case 2: diff_tokenize(&words, 2, &ends); break;
-    default: diff_tokenize(&words, 4, &ends); break;
-    }
-    if (room < DIFF_HEAD_BYTES_MAX + ends.bits_bytes) {
+    const size_t bits = layout.width == 1   ? diff_tokenize(&words, 1)
+                        : layout.width == 2 ? diff_tokenize(&words, 2)
+                                            : diff_tokenize(&words, 4);
+    if (room < DIFF_HEAD_BYTES_MAX + bits) {
         return 0;
     }
     uint8_t *frames = out + DIFF_HEAD_BYTES_MAX;
-    room -= DIFF_HEAD_BYTES_MAX + ends.bits_bytes;
-    const size_t gaps = diff_pack(work->zstd, work->gaps, ends.gaps, frames, room);
+    room -= DIFF_HEAD_BYTES_MAX + bits;
+    const size_t gaps = diff_pack(work->zstd, work->gaps, work->gap_ends, frames, room);
     if (gaps == SIZE_MAX) {
         return 0;
     }
     const size_t values =
-        diff_pack(work->zstd, work->values, ends.values, frames + gaps, room - gaps);
+        diff_pack(work->zstd, work->values, work->value_ends, frames + gaps, room - gaps);
     if (values == SIZE_MAX) {
         return 0;
     }
@@ -505,8 +497,8 @@ size_t msy_differences_encode(struct msy_differences *work, const uint8_t *sourc
     len += msy_put_varint(out + len, gaps);
     len += msy_put_varint(out + len, values);
     memmove(out + len, frames, gaps + values);
-    memcpy(out + len + gaps + values, work->bits, ends.bits_bytes);
-    return len + gaps + values + ends.bits_bytes;
+    memcpy(out + len + gaps + values, work->bits, bits);
+    return len + gaps + values + bits;
 }
 
 /* Decoding. */

@@ -19,6 +19,8 @@ struct msy_differences {
     uint8_t values[MSY_PATCH_BLOCK_BYTES];                           /* Tokens. */
     /* A value's raw bits are fewer than its word's, and a gap's fewer than the words it skips. */
     uint8_t bits[MSY_PATCH_BLOCK_BYTES + 8 * MSY_DIFFERENCE_GROUPS];
+    /* Where the tokens of each group end. */
+    uint32_t gap_ends[MSY_DIFFERENCE_GROUPS], value_ends[MSY_DIFFERENCE_GROUPS];
     uint32_t counts[4][MSY_DIFFERENCE_GROUPS];
     uint64_t changed[MSY_PATCH_BLOCK_BYTES / MSY_DIFFERENCE_TILE_WORDS]; /* A bit for each word. */
 };

@@ -16,8 +16,9 @@ struct msy_encoder {
     struct msy_read_plan plan;
     struct msy_aligner aligner;
     struct msy_patch_block block, parsed;
-    uint8_t target[MSY_PATCH_BLOCK_BYTES], source[MSY_PATCH_BLOCK_BYTES];
-    uint8_t spare[MSY_PATCH_BLOCK_BYTES];
+    uint8_t target[MSY_PATCH_BLOCK_BYTES], spare[MSY_PATCH_BLOCK_BYTES];
+    /* It comes last, because zstd's output differs if its input directly follows the prefix. */
+    uint8_t source[MSY_PATCH_BLOCK_BYTES];
 };
 /* `job` is borrowed. */
 meshsync_status msy_encoder_new(struct msy_alloc *alloc, const struct msy_patch_job *job,

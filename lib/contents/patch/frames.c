@@ -7,6 +7,7 @@
 #include <zstd_errors.h>
 
 enum {
+    FRAMES_CODES_LITERALS = 1, /* The name of this value differs among the releases of zstd. */
     FRAMES_LEVEL = 1,
     /* The tables of lower levels have forgotten a match that lies a whole block back. */
     FRAMES_PREFIX_LEVEL = 3,
@@ -64,9 +65,7 @@ static size_t frames_run(ZSTD_CCtx *pack, int level, meshsync_bytes plain, meshs
 {
     (void)ZSTD_CCtx_reset(pack, ZSTD_reset_session_and_parameters);
     (void)ZSTD_CCtx_setParameter(pack, ZSTD_c_compressionLevel, level);
-    (void)ZSTD_CCtx_setParameter(pack, ZSTD_c_literalCompressionMode, ZSTD_ps_enable);
-    /* Otherwise the frame would depend on whether the two buffers happen to be adjacent. */
-    (void)ZSTD_CCtx_setParameter(pack, ZSTD_c_deterministicRefPrefix, 1);
+    (void)ZSTD_CCtx_setParameter(pack, ZSTD_c_literalCompressionMode, FRAMES_CODES_LITERALS);
     (void)ZSTD_CCtx_refPrefix(pack, prefix.data, prefix.len);
     return ZSTD_compress2(pack, out, room, plain.data, plain.len);
 }

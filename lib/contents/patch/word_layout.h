@@ -15,8 +15,13 @@ struct msy_word_layout {
 };
 struct msy_word_layout msy_word_layout_guess(meshsync_bytes bytes);
 
-/* Callers pass a constant width, so that each width gets loops of its own. */
+/* Callers pass a constant width, so that each width gets loops of its own. Without the optimizer,
+ * that would only triple the stack frames. */
+#ifdef __OPTIMIZE__
 #define MSY_WORD_INLINE __attribute__((always_inline)) static inline
+#else
+#define MSY_WORD_INLINE static inline
+#endif
 
 MSY_WORD_INLINE uint32_t msy_word_get(const uint8_t *words, size_t index, size_t width)
 {
