@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from select import select
 
 from .jobs import Job
+from .load import Load
 from .process import Process
 from .report import Report
 from .results import Duration, History, Result, Status
@@ -16,6 +17,10 @@ from .results import Duration, History, Result, Status
 SLOTS_PER_PROCESSOR = 2
 # A job that computes for less than this share of its time takes half a slot.
 IDLE_SHARE = 0.25
+# While the jobs in the slots leave this much of a processor idle, short jobs fill the gap. They are
+# short so that the load falls again soon if the others resume their work.
+GAP_PROCESSORS = 0.5
+FILLER_S_MAX = 10
 POLL_S = 0.25
 
 
@@ -41,6 +46,8 @@ class Scheduler:
                  fail_fast: bool = False) -> None:
         self.report = report
         self.history = history
+        self.processors = processors
+        self.load = Load()
         self.slots = SLOTS_PER_PROCESSOR * processors
         self.fail_fast = fail_fast
         self.stopped = ""  # The reason to end early.
@@ -76,13 +83,28 @@ class Scheduler:
         except OSError as error:
             self.record(job, Result(Status.FAILED, f"cannot be started: {error}"))
 
+    def is_ready(self, job: Job) -> bool:
+        return job.name not in self.done and all(need.name in self.done for need in job.needs)
+
+    def taken(self, durations: Mapping[str, Duration]) -> float:
+        return sum(slots_of(process.job, durations) for process in self.running)
+
     def start_ready(self, durations: Mapping[str, Duration]) -> None:
         for job in list(self.waiting):
-            taken = sum(slots_of(process.job, durations) for process in self.running)
-            if self.stopped or taken >= self.slots:
+            if self.stopped or self.taken(durations) >= self.slots:
                 return
-            if job.name not in self.done and all(need.name in self.done for need in job.needs):
+            if self.is_ready(job):
                 self.start(job)
+
+    def fill_gap(self, durations: Mapping[str, Duration]) -> None:
+        """Starts the shortest job beyond the slots, if a processor was idle."""
+        busy = self.load.take_sample()
+        if (self.stopped or busy > self.processors - GAP_PROCESSORS
+                or not self.slots <= self.taken(durations) < self.slots + self.processors):
+            return
+        job = next(filter(self.is_ready, reversed(self.waiting)), None)
+        if job and durations.get(job.name, Duration()).seconds <= FILLER_S_MAX:
+            self.start(job)
 
     def run(self, jobs: Sequence[Job], deadline: float = math.inf) -> int:
         """Runs the result of jobs.complete(). Returns the number of jobs left without a result."""
@@ -90,6 +112,7 @@ class Scheduler:
         self.done, self.waiting = {}, in_order(jobs, durations)
         try:
             while (self.waiting or self.running) and not self.stopped:
+                self.fill_gap(durations)
                 self.start_ready(durations)
                 select(self.running, [], [], POLL_S if self.running else 0)
                 for process in [process for process in self.running if process.is_over()]:

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -15,8 +16,11 @@ ROOT = Path(__file__).resolve().parents[2]
 # A job logs its name, and then runs the file of that name if there is one.
 PROGRAM = """
 import sys
+from runner import load
 from runner.command import Plan, main
 from runner.jobs import Job, targets
+
+load.STAT /= "absent"  # The order of the jobs must not depend on this machine's load.
 
 def job(name, **more):
     return Job(name, ["sh", "-c", f"echo {name} >>ran; test ! -e {name} || . ./{name}"], **more)
@@ -184,6 +188,35 @@ def test_a_job_that_mostly_waits_takes_half_a_slot():
     from runner.schedule import slots_of
     durations = {"waits": Duration(10, 1), "computes": Duration(10, 5)}
     assert [slots_of(Job(name, []), durations) for name in (*durations, "new")] == [0.5, 1, 1]
+
+
+@pytest.mark.parametrize("idle_ticks, seconds, started", [
+    (50, 1, ["last", "third"]), (10, 1, []), (50, 60, []), (None, 1, [])])
+def test_only_short_jobs_fill_idle_processors(monkeypatch, idle_ticks, seconds, started):
+    from runner import load, schedule
+    from runner.jobs import Job
+    from runner.results import Duration
+
+    def count(samples):
+        """Each sample has 100 ticks on each of the two processors, or none."""
+        idle, total = (0, 0) if idle_ticks is None else (samples * idle_ticks, samples * 100)
+        Path("stat").write_text("".join(f"{name} {total - idle} 0 0 {idle} 0 0 0 0 0 0\n"
+                                        for name in ("cpu", "cpu0", "cpu1", "cpu2")))
+
+    monkeypatch.setattr(load, "STAT", Path("stat"))
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 2})
+    monkeypatch.setattr(signal, "signal", lambda *_: None)
+    monkeypatch.setattr(schedule, "Process", lambda job, _: SimpleNamespace(job=job))
+    count(0)
+    scheduler = schedule.Scheduler(SimpleNamespace(log_path=str), None, 2)
+    scheduler.waiting = [*(Job(name, []) for name in (*"abcd", "first", "second", "third", "last")),
+                         Job("blocked", [], needs=[Job("a", [])])]
+    durations = {job.name: Duration(seconds, seconds) for job in scheduler.waiting}
+    for samples in range(1, 6):
+        count(samples)
+        scheduler.fill_gap(durations)
+        scheduler.start_ready(durations)
+    assert [process.job.name for process in scheduler.running] == [*"abcd", *started]
 
 
 def test_a_plan_runs_every_test_file(monkeypatch):
