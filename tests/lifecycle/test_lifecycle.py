@@ -7,6 +7,7 @@ import argparse
 import contextlib
 import dataclasses
 import logging
+import multiprocessing
 import os
 import shlex
 import shutil
@@ -156,7 +157,9 @@ def main() -> int:
         args.keep.mkdir(parents=True, exist_ok=True)
     counts: Counter[tuple[str, str]] = Counter()
     failed = []
-    with Minio() as server, ProcessPoolExecutor(min(args.jobs, args.seeds)) as pool:
+    # The runner schedules a job by its CPU time, which would omit the children of a fork server.
+    spawning = multiprocessing.get_context("spawn")
+    with Minio() as server, ProcessPoolExecutor(min(args.jobs, args.seeds), spawning) as pool:
         os.environ.update(server.environment())  # For the cold tiers and storages.
         seeds = {pool.submit(run_seed, seed, args): seed
                  for seed in range(args.seed, args.seed + args.seeds)}
