@@ -11,8 +11,10 @@ usage: kept_vectors.py YEARS [ARCHIVE...], or kept_vectors.py --keep RELEASE|cur
 
 import contextlib
 import glob
+import gzip
 import hashlib
 import json
+import lzma
 import os
 import re
 import subprocess
@@ -131,6 +133,11 @@ def verified(archive: str, node: Node) -> dict[str, Any]:
     return reading(node)
 
 
+def starts_with(path: Path, start: bytes) -> bool:
+    with path.open("rb") as file:
+        return file.read(len(start)) == start
+
+
 class Site(Place):
     """A copy of an archive. The paths of its parts are relative to it."""
 
@@ -154,7 +161,7 @@ class Site(Place):
 
     def find(self, pattern: str, start: bytes = b"") -> list[Path]:
         return sorted(path.relative_to(self.root) for path in self.root.rglob(pattern)
-                      if path.is_file() and path.read_bytes().startswith(start))
+                      if path.is_file() and starts_with(path, start))
 
     def folders(self) -> list[Path]:
         """The folders of the nodes."""
@@ -385,6 +392,14 @@ def clock_of(archive: Path, years: int) -> dict[str, str]:
 
 
 def read_archive(checks: Checks, archive: Path, program: str, years: int) -> dict[str, Any]:
+    """Each part gets a new copy of the archive, so it is decompressed only once."""
+    decompress = {".gz": gzip.decompress, ".xz": lzma.decompress}[archive.suffix]
+    with Place("unpacked") as place:
+        plain = Path(place.write(archive.stem, decompress(archive.read_bytes())))
+        return read_parts(checks, plain, program, years)
+
+
+def read_parts(checks: Checks, archive: Path, program: str, years: int) -> dict[str, Any]:
     with Site(archive, program) as site:
         parts = parts_of(site)
     found = {}
