@@ -197,6 +197,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_share_results", "e2e/test_version_commands", "e2e/test_versions_guide",
         "e2e/test_health", "e2e/test_small_devices", "e2e/test_sql_random", "e2e/test_sql_readers",
         "e2e/test_packs", "e2e/test_storage_races", "e2e/test_old_history",
+        "e2e/test_stored_patches",
         "e2e/test_project_storage", "e2e/test_write_keys",
         "e2e/test_summary", "e2e/test_spares", "python/test_storage_files",
         "e2e/test_relay_links", "python/test_many_members",

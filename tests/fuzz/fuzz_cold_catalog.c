@@ -4,13 +4,17 @@
 #include "cold/object.h"
 #include "fuzz/kit.h"
 
-static void check_extents(const struct msy_cstore_catalog *catalog, uint64_t data_bytes)
+static void check_extents(const struct msy_cstore_catalog *catalog, uint64_t data_bytes,
+                          bool has_links)
 {
     for (uint32_t i = 0; i < catalog->count; i++) {
         const struct msy_cstore_extent *extent = &catalog->entries[i].extent;
         kit_must(extent->range.first < extent->range.end && extent->range.end <= extent->root.size);
-        kit_must(extent->offset == MSY_CSTORE_HOLE ||
-                 extent->offset + (extent->range.end - extent->range.first) <= data_bytes);
+        kit_must(extent->offset == MSY_COLD_LINK
+                     ? has_links
+                     : extent->offset == MSY_CSTORE_HOLE ||
+                           extent->offset + (extent->range.end - extent->range.first) <=
+                               data_bytes);
     }
 }
 
@@ -39,8 +43,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .number = 1, .bytes = msy_cold_stored_bytes(data_bytes + bytes.len), .is_found = true};
     msy_buf_init(&entries, &kit_node()->alloc, MSY_COLD_ENTRIES_MAX * sizeof *catalog.entries);
     if (msy_cold_catalog_decode(bytes, data_bytes, &entries, &catalog) == MESHSYNC_OK) {
-        check_extents(&catalog, data_bytes);
+        check_extents(&catalog, data_bytes, false);
         adopt(&catalog);
+    }
+    if (msy_cold_catalog_decode_linked(bytes, data_bytes, &entries, &catalog) == MESHSYNC_OK) {
+        check_extents(&catalog, data_bytes, bytes.data[0] == 2);
     }
     msy_buf_fini(&entries);
     return 0;

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes what a member can put into packs and indexes. The input is the 16-bit length of a pack's
- * data, that data, and the records of an index. It also passes through the encryption. */
+ * data, that data, and the records of an index. It also passes through the encryption, and the
+ * data also serves as the list nodes of each link. */
 #include <sodium.h>
 
 #include "fuzz/kit.h"
 #include "storage/pack_format.h"
+#include "storage/pack_nodes.h"
 
 static meshsync_status put(void *user, const char *name, meshsync_bytes bytes,
                            meshsync_error *error)
@@ -62,6 +64,39 @@ static void check_entry(struct msy_cstore_entry entry, meshsync_bytes data)
     }
 }
 
+static void check_link(const struct msy_cstore_entry *entry, meshsync_bytes data)
+{
+    struct msy_alloc *alloc = &kit_node()->alloc;
+    struct msy_cstore_catalog catalog;
+    struct msy_pack_link link;
+    struct msy_pack_nodes nodes;
+    struct msy_buf encoded, entries;
+    msy_buf_init(&encoded, alloc, MESHSYNC_COLD_OBJECT_BYTES_MAX);
+    entries = encoded;
+    kit_must(msy_pack_link_decode(entry, &link) && link.patch_bytes < link.carrier.size &&
+             msy_pack_link_add(&encoded, &link) == MESHSYNC_OK &&
+             msy_pack_catalog_finish(&encoded, 0, 0) == MESHSYNC_OK);
+    kit_must(msy_cold_catalog_decode(msy_buf_bytes(&encoded), 0, &entries, &catalog) ==
+             MESHSYNC_E_STORE_VERSION);
+    kit_must(msy_pack_catalog_decode(msy_buf_bytes(&encoded), 0, &entries, &catalog) ==
+                 MESHSYNC_OK &&
+             catalog.count == 1 && msy_bytes_equal(catalog.entries->nodes, entry->nodes));
+
+    struct msy_cstore_extent slice = entry->extent;
+    struct msy_tree_cursor tree;
+    msy_pack_nodes_init(&nodes, alloc);
+    msy_pack_nodes_cursor(&nodes, &link.target, &tree);
+    kit_must(msy_buf_append(&nodes.bytes, data.data, data.len) == MESHSYNC_OK);
+    if (msy_pack_nodes_parse(&nodes) == MESHSYNC_OK &&
+        msy_pack_extent_cut(&tree, MSY_PACK_BYTES, &slice, &encoded) == MESHSYNC_OK) {
+        kit_must(slice.range.first == 0 && slice.range.end <= link.target.size);
+    }
+    msy_tree_cursor_fini(&tree);
+    msy_pack_nodes_fini(&nodes);
+    msy_buf_fini(&encoded);
+    msy_buf_fini(&entries);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct kit_input input = {data, size > 0 ? data + size : data};
@@ -80,10 +115,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     msy_cursor_init(&index, kit_take(&input, size));
     while (msy_pack_record_next(&index, &record) == MESHSYNC_OK &&
-           msy_cold_catalog_decode(record.catalog, record.data_bytes, &buffer, &catalog) ==
+           msy_pack_catalog_decode(record.catalog, record.data_bytes, &buffer, &catalog) ==
                MESHSYNC_OK) {
         for (uint32_t i = 0; i < catalog.count; i++) {
-            check_entry(catalog.entries[i], files);
+            if (catalog.entries[i].extent.offset == MSY_COLD_LINK) {
+                check_link(&catalog.entries[i], files);
+            } else {
+                check_entry(catalog.entries[i], files);
+            }
         }
     }
     msy_buf_fini(&buffer);

@@ -4,9 +4,10 @@
 
 #include <stdio.h>
 
-enum { CATALOG_FORMAT = 1 };
+enum { CATALOG_FORMAT = 1, CATALOG_LINKED_FORMAT = 2 };
 /* The first byte of an entry has these bits. After the last entry, it is CATALOG_END. */
-enum { CATALOG_HOLE = 1, CATALOG_VOID = 2, CATALOG_END = 0xff };
+enum { CATALOG_HOLE = 1, CATALOG_VOID = 2, CATALOG_LINK = 4, CATALOG_END = 0xff };
+enum { CATALOG_PADDING = 0xfe }; /* In format 2, any number of these may precede the end. */
 enum { OBJECT_CONTEXT_BYTES = 17, OBJECT_DIRECTORY_BYTES = 2 * MSY_COLD_ID_BYTES + 1 };
 
 /* ---- Names ---- */
@@ -166,7 +167,9 @@ meshsync_status msy_cold_catalog_add(struct msy_buf *catalog, const struct msy_c
     if (start == 0) {
         (void)msy_buf_append_u8(catalog, CATALOG_FORMAT);
     }
-    (void)msy_buf_append_u8(catalog, extent->offset == MSY_CSTORE_HOLE ? CATALOG_HOLE : 0);
+    (void)msy_buf_append_u8(catalog, extent->offset == MSY_COLD_LINK     ? CATALOG_LINK
+                                     : extent->offset == MSY_CSTORE_HOLE ? CATALOG_HOLE
+                                                                         : 0);
     (void)msy_buf_append(catalog, extent->root.id, sizeof extent->root.id);
     (void)msy_buf_append_varint(catalog, extent->root.size);
     (void)msy_buf_append_u8(catalog, extent->root.levels);
@@ -175,7 +178,22 @@ meshsync_status msy_cold_catalog_add(struct msy_buf *catalog, const struct msy_c
     catalog_append_bytes(catalog, entry->place.collection);
     catalog_append_bytes(catalog, entry->place.path);
     catalog_append_bytes(catalog, entry->nodes);
-    return msy_buf_end(catalog, start);
+    const meshsync_status status = msy_buf_end(catalog, start);
+    if (status == MESHSYNC_OK && extent->offset == MSY_COLD_LINK) {
+        catalog->data[0] = CATALOG_LINKED_FORMAT;
+    }
+    return status;
+}
+
+meshsync_status msy_cold_catalog_pad(struct msy_buf *catalog, size_t bytes)
+{
+    const meshsync_status status = msy_buf_reserve(catalog, bytes);
+    if (status == MESHSYNC_OK) {
+        catalog->data[0] = CATALOG_LINKED_FORMAT;
+        memset(catalog->data + catalog->len, CATALOG_PADDING, bytes);
+        catalog->len += bytes;
+    }
+    return status;
 }
 
 meshsync_status msy_cold_catalog_finish(struct msy_buf *catalog, const meshsync_token *version)
@@ -207,6 +225,15 @@ static bool catalog_take_bytes(struct msy_cursor *in, size_t max, meshsync_bytes
     return true;
 }
 
+static bool catalog_take_kind(struct msy_cursor *in, uint8_t format, uint8_t *kind)
+{
+    bool is_taken = msy_cursor_u8(in, kind);
+    while (is_taken && *kind == CATALOG_PADDING && format == CATALOG_LINKED_FORMAT) {
+        is_taken = msy_cursor_u8(in, kind);
+    }
+    return is_taken;
+}
+
 static bool catalog_take_entry(struct msy_cursor *in, uint8_t kind, uint64_t *offset,
                                struct msy_cstore_entry *entry)
 {
@@ -214,36 +241,40 @@ static bool catalog_take_entry(struct msy_cursor *in, uint8_t kind, uint64_t *of
     struct msy_content_root *root = &extent->root;
     uint64_t len = 0;
     *entry = (struct msy_cstore_entry){.extent.is_bad = (kind & CATALOG_VOID) != 0};
-    if (kind > (CATALOG_HOLE | CATALOG_VOID) || !msy_cursor_copy(in, root->id, sizeof root->id) ||
-        !msy_cursor_varint(in, &root->size) || !msy_cursor_u8(in, &root->levels) ||
-        !msy_cursor_varint(in, &extent->range.first) || !msy_cursor_varint(in, &len) ||
-        root->size <= MSY_CONTENT_INLINE_BYTES_MAX || root->size > MSY_CONTENT_BYTES_MAX ||
-        root->levels > MSY_CONTENT_LEVELS_MAX || extent->range.first >= root->size || len == 0 ||
-        len > root->size - extent->range.first) {
+    if (!msy_cursor_copy(in, root->id, sizeof root->id) || !msy_cursor_varint(in, &root->size) ||
+        !msy_cursor_u8(in, &root->levels) || !msy_cursor_varint(in, &extent->range.first) ||
+        !msy_cursor_varint(in, &len) || root->size <= MSY_CONTENT_INLINE_BYTES_MAX ||
+        root->size > MSY_CONTENT_BYTES_MAX || root->levels > MSY_CONTENT_LEVELS_MAX ||
+        extent->range.first >= root->size || len == 0 || len > root->size - extent->range.first) {
         return false;
     }
     extent->range.end = extent->range.first + len;
-    extent->offset = (kind & CATALOG_HOLE) != 0 ? MSY_CSTORE_HOLE : *offset;
-    *offset += (kind & CATALOG_HOLE) != 0 ? 0 : len;
+    extent->offset = kind == CATALOG_LINK         ? MSY_COLD_LINK
+                     : (kind & CATALOG_HOLE) != 0 ? MSY_CSTORE_HOLE
+                                                  : *offset;
+    *offset += (kind & (CATALOG_HOLE | CATALOG_LINK)) != 0 ? 0 : len;
     return catalog_take_bytes(in, MESHSYNC_NAME_BYTES_MAX, &entry->place.collection) &&
            catalog_take_bytes(in, MESHSYNC_PATH_BYTES_MAX, &entry->place.path) &&
            catalog_take_bytes(in, SIZE_MAX, &entry->nodes);
 }
 
-meshsync_status msy_cold_catalog_decode(meshsync_bytes bytes, uint64_t data_bytes,
-                                        struct msy_buf *entries, struct msy_cstore_catalog *catalog)
+static meshsync_status catalog_decode(meshsync_bytes bytes, uint64_t data_bytes, uint8_t format_max,
+                                      struct msy_buf *entries, struct msy_cstore_catalog *catalog)
 {
     struct msy_cstore_entry entry;
     struct msy_cursor in;
     uint64_t offset = 0;
-    uint8_t kind = 0;
+    uint8_t format = 0, kind = 0;
     msy_buf_reset(entries);
     msy_cursor_init(&in, bytes);
-    if (!msy_cursor_u8(&in, &kind) || kind != CATALOG_FORMAT) {
-        return kind > CATALOG_FORMAT ? MESHSYNC_E_STORE_VERSION : MESHSYNC_E_STORE_CORRUPT;
+    if (!msy_cursor_u8(&in, &format) || format < CATALOG_FORMAT || format > format_max) {
+        return format > format_max ? MESHSYNC_E_STORE_VERSION : MESHSYNC_E_STORE_CORRUPT;
     }
-    for (catalog->count = 0; msy_cursor_u8(&in, &kind) && kind != CATALOG_END; catalog->count++) {
-        if (catalog->count == MSY_COLD_ENTRIES_MAX ||
+    const uint8_t kind_max =
+        format == CATALOG_LINKED_FORMAT ? CATALOG_LINK : CATALOG_HOLE | CATALOG_VOID;
+    for (catalog->count = 0; catalog_take_kind(&in, format, &kind) && kind != CATALOG_END;
+         catalog->count++) {
+        if (catalog->count == MSY_COLD_ENTRIES_MAX || kind > kind_max ||
             !catalog_take_entry(&in, kind, &offset, &entry)) {
             return MESHSYNC_E_STORE_CORRUPT;
         }
@@ -256,4 +287,17 @@ meshsync_status msy_cold_catalog_decode(meshsync_bytes bytes, uint64_t data_byte
     return !in.failed && offset == data_bytes && catalog->version.len <= MESHSYNC_TOKEN_BYTES_MAX
                ? MESHSYNC_OK
                : MESHSYNC_E_STORE_CORRUPT;
+}
+
+meshsync_status msy_cold_catalog_decode(meshsync_bytes bytes, uint64_t data_bytes,
+                                        struct msy_buf *entries, struct msy_cstore_catalog *catalog)
+{
+    return catalog_decode(bytes, data_bytes, CATALOG_FORMAT, entries, catalog);
+}
+
+meshsync_status msy_cold_catalog_decode_linked(meshsync_bytes bytes, uint64_t data_bytes,
+                                               struct msy_buf *entries,
+                                               struct msy_cstore_catalog *catalog)
+{
+    return catalog_decode(bytes, data_bytes, CATALOG_LINKED_FORMAT, entries, catalog);
 }

@@ -56,11 +56,17 @@ bool msy_cold_block_open(const struct msy_cold_blocks *blocks, const uint8_t *ke
 
 /* ---- Catalogs ---- */
 
+/* The offset of an entry that has no data, and whose `nodes` describe a link instead. A catalog
+ * with such an entry has format 2. */
+#define MSY_COLD_LINK (MSY_CSTORE_HOLE - 1)
+
 /* Appends the list nodes above the cursor's chunk that start at other offsets than `seen` has. */
 meshsync_status msy_cold_nodes_add(struct msy_buf *nodes, const struct msy_tree_cursor *cursor,
                                    uint64_t seen[MSY_CONTENT_LEVELS_MAX]);
-/* Appends an entry. Only whether its offset is a hole matters, because data follows data. */
+/* Appends an entry. Its offset only tells a hole or a link from data, which follows data. */
 meshsync_status msy_cold_catalog_add(struct msy_buf *catalog, const struct msy_cstore_entry *entry);
+/* Lengthens a catalog after its last entry, and gives it format 2. */
+meshsync_status msy_cold_catalog_pad(struct msy_buf *catalog, size_t bytes);
 meshsync_status msy_cold_catalog_finish(struct msy_buf *catalog, const meshsync_token *version);
 /* Marks a decoded entry, and its bytes in the catalog, as void. */
 void msy_cold_catalog_void(struct msy_buf *catalog, struct msy_cstore_entry *entries,
@@ -70,5 +76,9 @@ void msy_cold_catalog_void(struct msy_buf *catalog, struct msy_cstore_entry *ent
 meshsync_status msy_cold_catalog_decode(meshsync_bytes bytes, uint64_t data_bytes,
                                         struct msy_buf *entries,
                                         struct msy_cstore_catalog *catalog);
+/* The same for a reader that understands links. */
+meshsync_status msy_cold_catalog_decode_linked(meshsync_bytes bytes, uint64_t data_bytes,
+                                               struct msy_buf *entries,
+                                               struct msy_cstore_catalog *catalog);
 
 #endif

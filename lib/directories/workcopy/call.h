@@ -15,7 +15,8 @@
  * the log itself, so `session` stays NULL. */
 struct msy_wc_storage {
     struct msy_storage *session;
-    struct msy_packs *packs; /* NULL unless the session has read the whole log. */
+    struct msy_packs *packs;                /* NULL unless the session has read the whole log. */
+    const struct msy_pack_encoder *encoder; /* For the file that a push is reading, or NULL. */
     bool is_read, is_prepared;
     meshsync_error problem;
 };

@@ -6,6 +6,7 @@
 #include "workcopy/erased_traces.h"
 #include "workcopy/manifest.h"
 #include "workcopy/push.h"
+#include "workcopy/push_bases.h"
 #include "workcopy/report.h"
 #include "workcopy/storage.h"
 
@@ -15,6 +16,7 @@ struct push_store {
     struct msy_wc_listing theirs; /* The same for the other side of the pin's conflict. */
     struct msy_wc_listing erased; /* Files of the base. */
     struct msy_wc_listing traces; /* The scanned files that may have their data. */
+    struct msy_wc_bases *bases;   /* NULL until a file may get a patch. */
     enum msy_wc_sink sink;
     char first_erased[MSY_WC_SHOWN_BYTES];
     bool is_renamed; /* That file has another path than the erased one. */
@@ -86,7 +88,14 @@ static meshsync_status push_store_entry(struct push_store *store, struct msy_wc_
     }
     if (entry->kind == MSY_CONTENT_FILE) {
         call->progress.done_bytes = done_bytes;
-        return msy_wc_scan_read(call, &push->edits.scan, store->sink, entry, store->data);
+        if (store->sink == MSY_WC_INTO_STORAGE) {
+            status = msy_wc_bases_offer(push, &store->held, entry, &store->bases);
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_wc_scan_read(call, &push->edits.scan, store->sink, entry, store->data);
+        }
+        call->storage.encoder = NULL;
+        return status;
     }
     return entry->root.size > MSY_CONTENT_INLINE_BYTES_MAX ? push_store_link(call, entry) : status;
 }
@@ -179,19 +188,21 @@ meshsync_status msy_wc_push_store(struct msy_wc_push *push)
     status = status == MESHSYNC_OK && uploads ? msy_wc_storage_begin_push(call, push->base.ref.name)
                                               : status;
     status = status == MESHSYNC_OK ? push_store_all(&store) : status;
-    msy_wc_listing_fini(&store.held);
     msy_wc_listing_fini(&store.theirs);
     msy_wc_listing_fini(&store.erased);
     msy_wc_listing_fini(&store.traces);
     if (status == MESHSYNC_OK && store.first_erased[0] != '\0') {
-        return msy_fail(call->error, MESHSYNC_E_REFUSED,
-                        "%s in %s %s erased for all members, and a push would bring it back; "
-                        "delete it or move it away, and push again",
-                        store.first_erased, call->shown,
-                        store.is_renamed ? "may come from a file that was" : "was");
+        status = msy_fail(call->error, MESHSYNC_E_REFUSED,
+                          "%s in %s %s erased for all members, and a push would bring it back; "
+                          "delete it or move it away, and push again",
+                          store.first_erased, call->shown,
+                          store.is_renamed ? "may come from a file that was" : "was");
     }
     status = status == MESHSYNC_OK ? meshsync_content_sync(call->space, call->error) : status;
-    return status == MESHSYNC_OK && call->storage.is_prepared
-               ? msy_wc_storage_supply(call, &push->files)
-               : status;
+    if (status == MESHSYNC_OK && call->storage.is_prepared) {
+        status = msy_wc_storage_supply(call, &push->files);
+    }
+    msy_wc_bases_end(store.bases, status);
+    msy_wc_listing_fini(&store.held);
+    return status;
 }

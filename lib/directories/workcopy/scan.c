@@ -108,10 +108,10 @@ static meshsync_status scan_read(struct msy_wc_call *call, int file, enum msy_wc
     struct msy_cstore_added added;
     meshsync_error cause = {.message = ""};
     const meshsync_status status =
-        sink == MSY_WC_INTO_STORAGE
-            ? msy_packs_add_file(call->storage.packs, file, &progress, &added)
-        : sink == MSY_WC_INTO_NODE ? msy_bulk_add(call->space, file, &options, &added, &cause)
-                                   : msy_bulk_hash(call->alloc, file, &progress, &added, &cause);
+        sink == MSY_WC_INTO_STORAGE ? msy_packs_add_encoded(call->storage.packs, file, &progress,
+                                                            call->storage.encoder, &added)
+        : sink == MSY_WC_INTO_NODE  ? msy_bulk_add(call->space, file, &options, &added, &cause)
+                                    : msy_bulk_hash(call->alloc, file, &progress, &added, &cause);
     if (status != MESHSYNC_OK && sink == MSY_WC_INTO_STORAGE) {
         cause = *call->error;
     }

@@ -660,6 +660,16 @@ meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
                     "a running push yet; prune again in %u min",
                     (unsigned)((pruned.wait_ms + 59999) / 60000));
     }
+    if (pruned.base_bytes > 0) {
+        msy_wc_note(call,
+                    pruned.lacks_path
+                        ? "%" PRIu64
+                          " unused bytes stay in the storage, because a missing file may "
+                          "be a patch on them; verify the contents to find that file"
+                        : "%" PRIu64 " bytes of pruned versions stay in the storage, because later "
+                          "versions are patches on them",
+                    pruned.base_bytes);
+    }
     if (pruned.spared_bytes > 0) {
         msy_wc_note(call,
                     "%" PRIu64 " unused bytes stay in the storage, because a running push may need "

@@ -303,6 +303,11 @@ meshsync_status msy_wc_chapters_close(struct msy_wc_chapters *out)
     if (out->count == 0) {
         return MESHSYNC_OK;
     }
+    /* Places cannot describe links, and would hide those of their packs. Jobs read the indexes. */
+    if (out->objects->packs->has_links) {
+        msy_buf_reset(&out->catalogs);
+        msy_buf_reset(&out->places);
+    }
     meshsync_status status =
         chapter_note_packs(out, &out->places, sizeof(struct msy_summary_place));
     if (status == MESHSYNC_OK) {

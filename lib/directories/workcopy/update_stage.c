@@ -7,10 +7,12 @@
 
 #include <meshsync/stats.h>
 
+#include "api/check_arguments.h"
 #include "files/bulk.h"
 #include "folder/names.h"
 #include "fs/fs.h"
 #include "secure/crypto.h"
+#include "storage/pack_map.h"
 #include "workcopy/report.h"
 #include "workcopy/summary.h"
 #include "workcopy/update.h"
@@ -48,6 +50,24 @@ static const char *stage_find(void *user, const struct msy_content_root *root, u
     return msy_wc_reuse_find(stage->update, root, cursor);
 }
 
+/* Writes the absolute path of a working file to update->scratch. */
+static bool stage_locate(struct msy_wc_update *update, const char *path)
+{
+    return snprintf(update->scratch, PATH_MAX, "%s%s%s", update->call->place.path,
+                    path[0] != '\0' ? "/" : "", path) < PATH_MAX;
+}
+
+static const char *stage_lend(void *user, const struct msy_content_root *root)
+{
+    struct msy_wc_update *update = user;
+    struct msy_wc_entry local;
+    if (msy_wc_find_copy(update, &(struct msy_wc_entry){.root = *root}, &local) &&
+        stage_locate(update, local.path)) {
+        return update->scratch;
+    }
+    return msy_ucache_find(&update->reuse.cache, root);
+}
+
 static meshsync_status stage_describe(void *user, uint64_t index, struct msy_bulk_file *file)
 {
     const struct stage *stage = user;
@@ -75,8 +95,7 @@ static meshsync_status stage_describe(void *user, uint64_t index, struct msy_bul
     } else {
         return MESHSYNC_OK;
     }
-    if (snprintf(update->scratch, PATH_MAX, "%s%s%s", update->call->place.path,
-                 old.path[0] != '\0' ? "/" : "", old.path) < PATH_MAX) {
+    if (stage_locate(update, old.path)) {
         file->old_path = update->scratch;
         file->old_root = old.root;
     }
@@ -138,6 +157,61 @@ static void stage_note_damage(struct msy_wc_call *call)
     }
 }
 
+/* Fetches from packs alone, whose patches can then start from local files. */
+static meshsync_status stage_fetch_from(struct stage *stage, struct msy_packs *packs,
+                                        struct msy_bulk_fetch *fetch,
+                                        const meshsync_content_options *options,
+                                        meshsync_error *cause)
+{
+    fetch->packs = packs;
+    packs->lender = (struct msy_pack_lender){stage_lend, stage->update};
+    const meshsync_status status =
+        msy_bulk_fetch(stage->update->call->space, fetch, options, cause);
+    packs->lender = (struct msy_pack_lender){.find = NULL};
+    fetch->packs = NULL;
+    return status;
+}
+
+/* Returns E_END if the storage has failed to supply a file, which peers may then do. */
+static meshsync_status stage_fetch_stored(struct stage *stage, struct msy_bulk_fetch *fetch,
+                                          const meshsync_content_options *options,
+                                          meshsync_error *cause)
+{
+    struct msy_wc_call *call = stage->update->call;
+    struct msy_packs *opened = NULL; /* The call of a job has no session. */
+    meshsync_space *own = NULL;
+    meshsync_status status = msy_check_space(call->space, &own, cause);
+    if (status == MESHSYNC_OK && call->storage.packs == NULL) {
+        status =
+            msy_pack_hooks.open(own, &(struct msy_cstore_progress){.report = NULL}, &opened, cause);
+    }
+    if (status == MESHSYNC_OK) {
+        status = stage_fetch_from(stage, opened != NULL ? opened : call->storage.packs, fetch,
+                                  options, cause);
+    }
+    msy_pack_hooks.close(opened);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
+        return status;
+    }
+    msy_error_clear(cause);
+    return MESHSYNC_E_END;
+}
+
+static meshsync_status stage_fetch_all(struct stage *stage, struct msy_bulk_fetch *fetch,
+                                       const meshsync_content_options *options,
+                                       meshsync_error *cause)
+{
+    struct msy_wc_update *update = stage->update;
+    if (update->summarized != NULL) {
+        return stage_fetch_from(stage, update->summarized->packs, fetch, options, cause);
+    }
+    const meshsync_status status = update->call->storage.is_read && msy_patch_is_enabled()
+                                       ? stage_fetch_stored(stage, fetch, options, cause)
+                                       : MESHSYNC_E_END;
+    return status == MESHSYNC_E_END ? msy_bulk_fetch(update->call->space, fetch, options, cause)
+                                    : status;
+}
+
 static meshsync_status stage_fetch(struct stage *stage, uint32_t count)
 {
     struct msy_wc_call *call = stage->update->call;
@@ -151,9 +225,8 @@ static meshsync_status stage_fetch(struct stage *stage, uint32_t count)
                                    .find = stage_find,
                                    .user = stage};
     meshsync_error cause = {0};
-    fetch.packs = stage->update->summarized != NULL ? stage->update->summarized->packs : NULL;
     msy_wc_phase(call, MESHSYNC_WORKCOPY_FETCHING);
-    const meshsync_status status = msy_bulk_fetch(call->space, &fetch, &options, &cause);
+    const meshsync_status status = stage_fetch_all(stage, &fetch, &options, &cause);
     if (status == MESHSYNC_OK) {
         return status;
     }

@@ -240,7 +240,7 @@ static meshsync_status places_end_catalog(struct msy_pack_job *job)
     struct msy_cstore_catalog catalog = {.count = 0};
     meshsync_status status = job->status;
     if (status == MESHSYNC_OK) {
-        status = msy_cold_catalog_decode(msy_buf_bytes(&job->data), job->data_bytes, &job->entries,
+        status = msy_pack_catalog_decode(msy_buf_bytes(&job->data), job->data_bytes, &job->entries,
                                          &catalog);
     }
     /* Without the catalog, the reader misses the contents, and then consults the indexes. */
@@ -248,11 +248,7 @@ static meshsync_status places_end_catalog(struct msy_pack_job *job)
     if (!pack->is_known) {
         return msy_packs_is_outage(status) ? status : MESHSYNC_OK;
     }
-    pack->count = pack->data_bytes = 0;
-    for (uint32_t i = 0; i < catalog.count && status == MESHSYNC_OK; i++) {
-        status = msy_packs_add_extent(packs, job->number, &catalog.entries[i].extent);
-    }
-    return status;
+    return msy_packs_add_catalog(packs, job->number, &catalog);
 }
 
 meshsync_status msy_summary_catalog_learn(struct msy_packs *packs,

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "patch/patch.h"
 #include "storage/backend.h"
 #include "storage/key_objects.h"
 
@@ -30,10 +31,10 @@ static meshsync_bytes marker_id(const struct msy_storage *storage, char format,
     return msy_key_name(text);
 }
 
-static meshsync_status marker_put(struct msy_storage *storage, meshsync_error *error)
+static meshsync_status marker_put(struct msy_storage *storage, char format, meshsync_error *error)
 {
     char text[MARKER_BYTES];
-    return msy_storage_put(storage, "id", marker_id(storage, marker_format(storage), text), error);
+    return msy_storage_put(storage, "id", marker_id(storage, format, text), error);
 }
 
 /* The marker of another space differs in nearly all digits, and a damaged one in few. */
@@ -101,30 +102,34 @@ meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absen
 
 meshsync_status msy_storage_restore_id(struct msy_storage *storage, meshsync_error *error)
 {
-    const meshsync_status status =
-        storage->state->lacks_marker ? marker_put(storage, error) : MESHSYNC_OK;
+    const meshsync_status status = storage->state->lacks_marker
+                                       ? marker_put(storage, marker_format(storage), error)
+                                       : MESHSYNC_OK;
     storage->state->lacks_marker = status != MESHSYNC_OK;
     return status;
 }
 
-meshsync_status msy_storage_raise_id(struct msy_storage *storage, meshsync_error *error)
+bool msy_storage_has_format_2(struct msy_storage *storage)
 {
     char text[MARKER_BYTES];
+    meshsync_error ignored = {.status = MESHSYNC_OK};
     struct msy_buf found;
-    if (marker_format(storage) == '1') {
-        return MESHSYNC_OK;
-    }
     msy_buf_init(&found, storage->alloc, MARKER_BYTES);
-    const bool is_raised =
-        msy_storage_get(storage, "id", 0, MARKER_BYTES, &found, error) == MESHSYNC_OK &&
+    const bool has =
+        msy_storage_get(storage, "id", 0, MARKER_BYTES, &found, &ignored) == MESHSYNC_OK &&
         msy_bytes_equal(msy_buf_bytes(&found), marker_id(storage, '2', text));
     msy_buf_fini(&found);
-    if (is_raised) {
+    return has;
+}
+
+meshsync_status msy_storage_raise_id(struct msy_storage *storage, meshsync_error *error)
+{
+    if (marker_format(storage) == '1' || msy_storage_has_format_2(storage)) {
         return MESHSYNC_OK;
     }
     /* The check reports any failure, and keeps the marker of a later release from being lowered. */
     const meshsync_status status = msy_storage_check_id(storage, NULL, error);
-    return status == MESHSYNC_OK ? marker_put(storage, error) : status;
+    return status == MESHSYNC_OK ? marker_put(storage, '2', error) : status;
 }
 
 static meshsync_status marker_find_foreign(void *listing, const char *name, uint64_t bytes)
@@ -148,7 +153,10 @@ meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *e
                 storage->url);
         }
     }
-    return status == MESHSYNC_OK ? marker_put(storage, error) : status;
+    if (status == MESHSYNC_OK && !is_used && msy_patch_is_enabled()) {
+        return marker_put(storage, '2', error); /* Release 0.5 would prune the bases of patches. */
+    }
+    return status == MESHSYNC_OK ? marker_put(storage, marker_format(storage), error) : status;
 }
 
 static meshsync_status marker_get_mounted(const struct msy_storage *storage, bool *exists,

@@ -11,6 +11,8 @@ meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absen
                                      meshsync_error *error);
 /* Writes that object again, if the last check found it lost or damaged. */
 meshsync_status msy_storage_restore_id(struct msy_storage *storage, meshsync_error *error);
+/* True if that object can be read, and makes release 0.5 refuse the storage. */
+bool msy_storage_has_format_2(struct msy_storage *storage);
 /* Raises the format in that object, if the next key object needs that. */
 meshsync_status msy_storage_raise_id(struct msy_storage *storage, meshsync_error *error);
 /* Writes that object, if the storage is empty. */

@@ -12,9 +12,9 @@
 #include "files/spaces.h"
 #include "storage/log_verify.h"
 #include "storage/pack_damage.h"
+#include "storage/pack_decode.h"
 #include "storage/pack_index.h"
 #include "storage/pack_marks.h"
-#include "storage/pack_read.h"
 #include "storage/pack_send.h"
 #include "storage/pack_write.h"
 #include "storage/state.h"
@@ -408,7 +408,7 @@ static meshsync_status audit_get_pack(struct msy_pack_job *job)
         return status != MESHSYNC_OK ? status : MESHSYNC_E_STORE_CORRUPT;
     }
     status =
-        msy_cold_catalog_decode(msy_bytes(job->data.data + job->data_bytes,
+        msy_pack_catalog_decode(msy_bytes(job->data.data + job->data_bytes,
                                           (size_t)bytes - job->data_bytes - MSY_COLD_TRAILER_BYTES),
                                 job->data_bytes, &job->entries, &catalog);
     return status == MESHSYNC_OK ? msy_pack_verify(job->data.alloc, catalog.entries, catalog.count,
@@ -451,8 +451,8 @@ static meshsync_status audit_packs(struct msy_packs *packs, meshsync_content_rep
             (status = msy_pack_jobs_next(&packs->requests, &job)) == MESHSYNC_OK) {
             for (uint32_t k = 0; k < pack->count; k++) {
                 const struct msy_pack_extent *extent = &packs->extents[pack->first + k];
-                report->count += extent->range.first == 0 ? 1 : 0;
-                report->bytes += extent->range.end - extent->range.first;
+                report->count += extent->range.first == 0 && !extent->is_link ? 1 : 0;
+                report->bytes += extent->is_link ? 0 : extent->range.end - extent->range.first;
             }
             msy_packs_aim(packs, &packs->packs, i, job);
             job->run = audit_get_pack;

@@ -8,6 +8,7 @@
 
 #include "storage/backend.h"
 #include "storage/pack_marks.h"
+#include "storage/pack_path.h"
 
 enum { PACK_REPORT_NAME_BYTES = sizeof MSY_PACK_REPORTS + (size_t)2 * MSY_PACK_ID_BYTES };
 
@@ -96,7 +97,7 @@ void msy_packs_withdraw(struct msy_packs *packs, uint32_t number)
     }
 }
 
-bool msy_packs_is_suspect(const struct msy_packs *packs, const struct msy_content_root *root)
+bool msy_packs_is_suspect(struct msy_packs *packs, const struct msy_content_root *root)
 {
     for (uint32_t i = 0; (i = msy_packs_next_extent(packs, root, i)) != 0;) {
         const struct msy_pack *pack = &packs->packs.items[packs->extents[i].pack];
@@ -104,14 +105,15 @@ bool msy_packs_is_suspect(const struct msy_packs *packs, const struct msy_conten
             return true;
         }
     }
-    return false;
+    return packs->has_links && msy_packs_lack(packs, root) &&
+           msy_pack_path_exists(packs, root, MSY_PACK_LISTED);
 }
 
 meshsync_status msy_packs_want_gaps(struct msy_packs *packs, const struct msy_content_root *root,
                                     struct msy_buf *wants)
 {
     struct msy_buf list;
-    if (!msy_packs_is_suspect(packs, root)) {
+    if (!msy_packs_is_suspect(packs, root) || msy_packs_have(packs, root)) {
         return MESHSYNC_OK;
     }
     msy_buf_init(&list, packs->alloc, MSY_PACK_LIST_BYTES_MAX);

@@ -30,8 +30,8 @@ void msy_packs_report(struct msy_packs *packs, uint32_t number);
 /* Deletes a pack's report, if this device can. One that stays only causes a needless copy. */
 void msy_packs_withdraw(struct msy_packs *packs, uint32_t number);
 
-/* True if a part of a content is in an unsound pack. */
-bool msy_packs_is_suspect(const struct msy_packs *packs, const struct msy_content_root *root);
+/* True if a part of a content is in an unsound pack, or all its paths lead through one. */
+bool msy_packs_is_suspect(struct msy_packs *packs, const struct msy_content_root *root);
 /* Adds the ranges of a suspect content that have no sound copy to a list of struct
  * msy_pack_want. */
 meshsync_status msy_packs_want_gaps(struct msy_packs *packs, const struct msy_content_root *root,

@@ -8,7 +8,7 @@
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "storage/pack_audit.h"
-#include "storage/pack_read.h"
+#include "storage/pack_decode.h"
 #include "storage/pack_release.h"
 #include "storage/packs.h"
 #include "storage/state.h"

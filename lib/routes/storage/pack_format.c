@@ -157,6 +157,84 @@ meshsync_status msy_pack_catalog_finish(struct msy_buf *catalog, uint64_t create
     return msy_cold_catalog_finish(catalog, &tail);
 }
 
+meshsync_status msy_pack_catalog_pad(struct msy_buf *catalog, uint64_t data_bytes)
+{
+    const uint64_t bytes =
+        data_bytes + catalog->len + 1 + 2 * sizeof(uint64_t) + MSY_COLD_TRAILER_BYTES;
+    const int exponent = 63 - __builtin_clzll(bytes);
+    const int kept_bits = 32 - __builtin_clz((unsigned)exponent);
+    const uint64_t unit = UINT64_C(1) << (exponent - kept_bits);
+    return msy_cold_catalog_pad(catalog, (size_t)((unit - bytes % unit) % unit));
+}
+
+/* ---- Links ---- */
+
+enum {
+    PACK_ROOT_BYTES = MSY_CONTENT_ID_BYTES + 8 + 1,
+    PACK_LINK_BYTES = 2 * PACK_ROOT_BYTES + 8 + 1,
+    PACK_NODES_SHARE = 256 /* List nodes take a few bytes for each chunk of over 32 KiB. */
+};
+
+static uint8_t *pack_root_put(uint8_t *out, const struct msy_content_root *root)
+{
+    memcpy(out, root->id, sizeof root->id);
+    msy_put_be64(out + sizeof root->id, root->size);
+    out[PACK_ROOT_BYTES - 1] = root->levels;
+    return out + PACK_ROOT_BYTES;
+}
+
+static bool pack_root_take(struct msy_cursor *in, struct msy_content_root *root)
+{
+    return msy_cursor_copy(in, root->id, sizeof root->id) && msy_cursor_be64(in, &root->size) &&
+           msy_cursor_u8(in, &root->levels) && root->size <= MSY_CONTENT_BYTES_MAX &&
+           root->levels <= MSY_CONTENT_LEVELS_MAX;
+}
+
+meshsync_status msy_pack_link_add(struct msy_buf *catalog, const struct msy_pack_link *link)
+{
+    uint8_t bytes[PACK_LINK_BYTES];
+    msy_put_be64(pack_root_put(pack_root_put(bytes, &link->base), &link->carrier),
+                 link->patch_bytes);
+    bytes[PACK_LINK_BYTES - 1] = link->step;
+    const struct msy_cstore_entry entry = {
+        .extent = {.root = link->target, .range = {0, link->target.size}, .offset = MSY_COLD_LINK},
+        .nodes = msy_bytes(bytes, sizeof bytes)};
+    return msy_cold_catalog_add(catalog, &entry);
+}
+
+bool msy_pack_link_decode(const struct msy_cstore_entry *entry, struct msy_pack_link *link)
+{
+    const struct msy_cstore_extent *extent = &entry->extent;
+    struct msy_cursor in;
+    *link = (struct msy_pack_link){.target = extent->root};
+    msy_cursor_init(&in, entry->nodes);
+    return extent->offset == MSY_COLD_LINK && entry->nodes.len == PACK_LINK_BYTES &&
+           extent->range.first == 0 && extent->range.end == extent->root.size &&
+           pack_root_take(&in, &link->base) && pack_root_take(&in, &link->carrier) &&
+           msy_cursor_be64(&in, &link->patch_bytes) && msy_cursor_u8(&in, &link->step) &&
+           msy_pack_may_link(link->target.size) &&
+           (link->base.size == 0 || msy_pack_may_link(link->base.size)) &&
+           link->carrier.size > MSY_CONTENT_INLINE_BYTES_MAX &&
+           link->patch_bytes >= MSY_PATCH_FOOTER_BYTES && link->patch_bytes <= link->target.size &&
+           link->patch_bytes < link->carrier.size &&
+           link->carrier.size - link->patch_bytes <= link->target.size / PACK_NODES_SHARE;
+}
+
+meshsync_status msy_pack_catalog_decode(meshsync_bytes bytes, uint64_t data_bytes,
+                                        struct msy_buf *entries, struct msy_cstore_catalog *catalog)
+{
+    struct msy_pack_link link;
+    const meshsync_status status =
+        msy_cold_catalog_decode_linked(bytes, data_bytes, entries, catalog);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < catalog->count; i++) {
+        const struct msy_cstore_entry *entry = &catalog->entries[i];
+        if (entry->extent.offset == MSY_COLD_LINK && !msy_pack_link_decode(entry, &link)) {
+            return MESHSYNC_E_STORE_CORRUPT;
+        }
+    }
+    return status;
+}
+
 /* ---- Verifying ---- */
 
 static meshsync_status pack_tree_load(void *user, const uint8_t hash[MSY_CONTENT_ID_BYTES],
@@ -195,6 +273,32 @@ bool msy_pack_is_zeros(const struct msy_content_root *chunk)
         0xe1, 0x5b, 0x8a, 0x58, 0xe9, 0x57, 0x76, 0x69, 0x56, 0xd5, 0xcd,
         0xd7, 0xe7, 0x2e, 0xca, 0x06, 0x99, 0xb4, 0xa9, 0xe6, 0x75};
     return chunk->size == MSY_CHUNK_BYTES_MAX && memcmp(chunk->id, id, sizeof id) == 0;
+}
+
+meshsync_status msy_pack_extent_cut(struct msy_tree_cursor *tree, uint64_t bytes,
+                                    struct msy_cstore_extent *extent, struct msy_buf *nodes)
+{
+    const uint64_t end = extent->range.end;
+    uint64_t seen[MSY_CONTENT_LEVELS_MAX] = {0};
+    struct msy_cstore_range *range = &extent->range;
+    struct msy_tree_item chunk;
+    meshsync_status status = msy_tree_find(tree, range->first, 0, &chunk);
+    msy_buf_reset(nodes);
+    range->first = range->end = chunk.offset;
+    if (status == MESHSYNC_OK && msy_pack_is_zeros(&chunk.root)) {
+        extent->offset = MSY_CSTORE_HOLE;
+        range->end += chunk.root.size * chunk.repeats;
+        return msy_cold_nodes_add(nodes, tree, seen);
+    }
+    while (status == MESHSYNC_OK && !msy_pack_is_zeros(&chunk.root)) {
+        status = msy_cold_nodes_add(nodes, tree, seen);
+        range->end += chunk.root.size;
+        if (range->end >= end || nodes->len + range->end - range->first >= bytes) {
+            break;
+        }
+        status = status == MESHSYNC_OK ? msy_tree_find(tree, range->end, 0, &chunk) : status;
+    }
+    return status;
 }
 
 meshsync_status msy_pack_entry_narrow(struct msy_alloc *alloc, struct msy_cstore_entry *entry,
@@ -272,6 +376,9 @@ meshsync_status msy_pack_verify(struct msy_alloc *alloc, const struct msy_cstore
         const bool is_hole = extent->offset == MSY_CSTORE_HOLE;
         const uint64_t at = extent->offset - first;
         struct msy_pack_tree tree;
+        if (extent->offset == MSY_COLD_LINK) {
+            continue;
+        }
         if (!is_hole &&
             (at > data.len || extent->range.end - extent->range.first > data.len - at)) {
             return MESHSYNC_E_STORE_CORRUPT;

@@ -150,7 +150,7 @@ static meshsync_status pack_learn(struct msy_packs *packs, uint32_t number,
     struct msy_pack *pack = &packs->packs.items[number];
     struct msy_cstore_catalog catalog;
     meshsync_status status =
-        msy_cold_catalog_decode(record->catalog, record->data_bytes, entries, &catalog);
+        msy_pack_catalog_decode(record->catalog, record->data_bytes, entries, &catalog);
     if (status != MESHSYNC_OK || catalog.count == 0 ||
         catalog.version.len < sizeof pack->created_ms) {
         return status != MESHSYNC_OK ? status : MESHSYNC_E_STORE_CORRUPT;
@@ -159,10 +159,7 @@ static meshsync_status pack_learn(struct msy_packs *packs, uint32_t number,
     msy_cursor_init(&tail, catalog.version);
     (void)msy_cursor_be64(&tail, &pack->created_ms);
     (void)msy_cursor_be64(&tail, &pack->erasures);
-    pack->count = pack->data_bytes = 0;
-    for (uint32_t i = 0; i < catalog.count && status == MESHSYNC_OK; i++) {
-        status = msy_packs_add_extent(packs, number, &catalog.entries[i].extent);
-    }
+    status = msy_packs_add_catalog(packs, number, &catalog);
     pack->is_known = status == MESHSYNC_OK;
     packs->has_news = true;
     return status;
@@ -174,7 +171,7 @@ static void pack_learn_check(const struct msy_packs *packs, struct msy_pack *pac
 {
     struct msy_cstore_catalog catalog;
     if (pack->erasures < packs->storage->erasures &&
-        msy_cold_catalog_decode(record->catalog, record->data_bytes, &job->entries, &catalog) ==
+        msy_pack_catalog_decode(record->catalog, record->data_bytes, &job->entries, &catalog) ==
             MESHSYNC_OK &&
         catalog.version.len >= sizeof pack->created_ms + sizeof pack->erasures &&
         msy_get_be64(catalog.version.data + sizeof pack->created_ms) > pack->erasures) {
@@ -188,10 +185,11 @@ static void pack_note_vanished(struct msy_packs *packs, const struct msy_pack_re
 {
     struct msy_cstore_catalog catalog;
     meshsync_status status =
-        msy_cold_catalog_decode(record->catalog, record->data_bytes, entries, &catalog);
+        msy_pack_catalog_decode(record->catalog, record->data_bytes, entries, &catalog);
     for (uint32_t i = 0; status == MESHSYNC_OK && i < catalog.count; i++) {
         const struct msy_content_root *root = &catalog.entries[i].extent.root;
         status = msy_buf_append(&packs->vanished, root, sizeof *root);
+        packs->has_links |= catalog.entries[i].extent.offset == MSY_COLD_LINK;
     }
     packs->has_unknown_loss |= status != MESHSYNC_OK;
 }
@@ -454,8 +452,10 @@ static meshsync_status pack_describe(struct msy_packs *packs, struct msy_pack *p
     MSY_ASSERT(!pack->is_pending);
     msy_buf_reset(&job->catalog);
     for (uint32_t i = 0; i < pack->count && status == MESHSYNC_OK; i++) {
-        const struct msy_cstore_entry entry = msy_packs_entry(&packs->extents[pack->first + i]);
-        status = msy_cold_catalog_add(&job->catalog, &entry);
+        const struct msy_pack_extent *extent = &packs->extents[pack->first + i];
+        const struct msy_cstore_entry entry = msy_packs_entry(extent);
+        status = extent->is_link ? msy_pack_link_add(&job->catalog, &packs->links[extent->offset])
+                                 : msy_cold_catalog_add(&job->catalog, &entry);
     }
     status = status == MESHSYNC_OK
                  ? msy_pack_catalog_finish(&job->catalog, pack->created_ms, pack->erasures)

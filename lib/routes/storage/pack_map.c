@@ -6,7 +6,8 @@
  *
  * An extent is a range of one content within one pack. A small file is one extent, and a large one
  * has one for each pack that it spans, and for each long run of zeros. Extents may overlap, because
- * members upload without a lock, and a prune copies before it deletes.
+ * members upload without a lock, and a prune copies before it deletes. A link is an extent of its
+ * target too, and takes 160 more bytes in an array of its own.
  *
  * Only copies of indexes are stored. msy_packs_refresh() builds the map in memory from them, so
  * its size limits the number of files in a storage:
@@ -97,6 +98,10 @@ void msy_packs_free(struct msy_packs *packs)
         (void)pthread_mutex_destroy(&packs->catalogs[i].lock);
         msy_buf_fini(&packs->catalogs[i].bytes);
     }
+    if (packs->chain != NULL) {
+        packs->free_chain(packs->chain);
+    }
+    msy_free(packs->alloc, packs->links, packs->links_cap * sizeof *packs->links);
     msy_buf_fini(&packs->candidates);
     msy_buf_fini(&packs->vanished);
     msy_free(packs->alloc, packs->packs.items, packs->packs.cap * sizeof(struct msy_pack));
@@ -286,6 +291,41 @@ meshsync_status msy_packs_add_extent(struct msy_packs *packs, uint32_t number,
     return MESHSYNC_OK;
 }
 
+meshsync_status msy_packs_add_link(struct msy_packs *packs, uint32_t number,
+                                   const struct msy_pack_link *link)
+{
+    const struct msy_cstore_extent empty = {
+        .root = link->target, .range = {0, link->target.size}, .offset = MSY_CSTORE_HOLE};
+    if (!msy_array_grow(packs->alloc, &packs->links, &packs->links_cap, packs->links_count + 1,
+                        sizeof *link)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    const meshsync_status status = msy_packs_add_extent(packs, number, &empty);
+    if (status == MESHSYNC_OK) {
+        struct msy_pack_extent *extent = &packs->extents[packs->extents_end - 1];
+        extent->is_link = packs->has_links = true;
+        extent->offset = packs->links_count;
+        packs->links[packs->links_count++] = *link;
+    }
+    return status;
+}
+
+meshsync_status msy_packs_add_catalog(struct msy_packs *packs, uint32_t number,
+                                      const struct msy_cstore_catalog *catalog)
+{
+    struct msy_pack *pack = &packs->packs.items[number];
+    struct msy_pack_link link;
+    meshsync_status status = MESHSYNC_OK;
+    pack->count = pack->data_bytes = 0;
+    for (uint32_t i = 0; i < catalog->count && status == MESHSYNC_OK; i++) {
+        const struct msy_cstore_entry *entry = &catalog->entries[i];
+        status = msy_pack_link_decode(entry, &link)
+                     ? msy_packs_add_link(packs, number, &link)
+                     : msy_packs_add_extent(packs, number, &entry->extent);
+    }
+    return status;
+}
+
 struct msy_cstore_entry msy_packs_entry(const struct msy_pack_extent *extent)
 {
     return (struct msy_cstore_entry){
@@ -325,18 +365,16 @@ static int pack_part_order(const void *a, const void *b)
                : (left->extent > right->extent) - (left->extent < right->extent);
 }
 
-/* Which packs count. */
-enum pack_standard { PACK_LISTED, PACK_READABLE, PACK_LASTING };
-
-static bool pack_meets(const struct msy_pack *pack, enum pack_standard standard)
+bool msy_pack_meets(const struct msy_pack *pack, enum msy_pack_standard standard)
 {
-    return (standard == PACK_LISTED || msy_pack_is_sound(pack)) &&
-           (standard == PACK_LASTING ? !pack->is_retired && (pack->is_listed || pack->is_pending)
-                                     : pack->is_listed);
+    return (standard == MSY_PACK_LISTED || msy_pack_is_sound(pack)) &&
+           (standard == MSY_PACK_LASTING
+                ? !pack->is_retired && (pack->is_listed || pack->is_pending)
+                : pack->is_listed);
 }
 
 static meshsync_status pack_cover(struct msy_packs *packs, const struct msy_content_root *root,
-                                  struct msy_cstore_range range, enum pack_standard standard,
+                                  struct msy_cstore_range range, enum msy_pack_standard standard,
                                   struct msy_buf *parts)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -348,7 +386,7 @@ static meshsync_status pack_cover(struct msy_packs *packs, const struct msy_cont
         const struct msy_pack *pack = &packs->packs.items[extent->pack];
         const struct msy_pack_part part = {extent->range, i, pack->is_retired};
         if (extent->range.first < range.end && extent->range.end > range.first && !extent->is_bad &&
-            pack_meets(pack, standard)) {
+            !extent->is_link && msy_pack_meets(pack, standard)) {
             status = msy_buf_append(&packs->candidates, &part, sizeof part);
         }
     }
@@ -387,14 +425,14 @@ meshsync_status msy_packs_cover(struct msy_packs *packs, const struct msy_conten
                                 struct msy_buf *parts)
 {
     const meshsync_status status =
-        pack_cover(packs, root, range, is_reader ? PACK_READABLE : PACK_LASTING, parts);
+        pack_cover(packs, root, range, is_reader ? MSY_PACK_READABLE : MSY_PACK_LASTING, parts);
     return status == MESHSYNC_OK && is_reader && pack_has_gap(parts)
-               ? pack_cover(packs, root, range, PACK_LISTED, parts)
+               ? pack_cover(packs, root, range, MSY_PACK_LISTED, parts)
                : status;
 }
 
-static bool pack_covers(struct msy_packs *packs, const struct msy_content_root *root,
-                        enum pack_standard standard)
+bool msy_packs_cover_all(struct msy_packs *packs, const struct msy_content_root *root,
+                         enum msy_pack_standard standard)
 {
     struct msy_buf list;
     if (root->size <= MSY_CONTENT_INLINE_BYTES_MAX) {
@@ -406,16 +444,6 @@ static bool pack_covers(struct msy_packs *packs, const struct msy_content_root *
                         !pack_has_gap(&list);
     msy_buf_fini(&list);
     return covers;
-}
-
-bool msy_packs_have(struct msy_packs *packs, const struct msy_content_root *root)
-{
-    return pack_covers(packs, root, PACK_LASTING);
-}
-
-bool msy_packs_lack(struct msy_packs *packs, const struct msy_content_root *root)
-{
-    return !pack_covers(packs, root, PACK_READABLE);
 }
 
 /* ---- Pending packs ---- */
@@ -437,6 +465,12 @@ meshsync_status msy_packs_submit(struct msy_packs *packs)
 
 meshsync_status msy_packs_drain(struct msy_packs *packs)
 {
+    struct msy_pack_job *last = packs->filling;
+    /* Its exact size would show how much has changed, and how well that compresses. */
+    if (last != NULL && last->catalog.len > 0 && packs->failed == MESHSYNC_OK && packs->has_links &&
+        msy_patch_is_enabled()) {
+        packs->failed = msy_pack_catalog_pad(&last->catalog, last->data.len);
+    }
     packs->failed = msy_pack_jobs_finish(&packs->uploads, msy_packs_submit(packs));
     msy_pack_jobs_trim(&packs->uploads);
     return packs->failed;

@@ -54,13 +54,16 @@ struct msy_pack_extent {
     struct msy_content_root root;
     struct msy_cstore_range range;
     uint32_t pack, next;
-    uint32_t offset; /* For a hole, where the data continues. */
+    uint32_t offset; /* For a hole, where the data continues. For a link, its index in `links`. */
     uint16_t entry;  /* Its position in the pack's catalog. */
     bool is_hole : 1;
-    bool is_bad : 1; /* It has failed in the current read. */
+    bool is_link : 1; /* It has no bytes, but names a patch that yields the whole content. */
+    bool is_bad : 1;  /* It has failed in the current read. */
     /* Set by a prune. All extents of a content in use are referenced, but of several that hold the
      * same range, only one is needed. */
     bool is_referenced : 1, is_needed : 1;
+    /* Set by a prune on links: the target stays, and it will get a whole copy (pack_bases.h). */
+    bool is_kept : 1, is_origin : 1;
 };
 
 /* A part of a content, with the extent that has it, or 0 for a gap. */
@@ -68,6 +71,13 @@ struct msy_pack_part {
     struct msy_cstore_range range;
     uint32_t extent;
     bool is_retired;
+};
+
+/* Finds the contents on this machine from which patches can start. Their bytes are not trusted. */
+struct msy_pack_lender {
+    /* Returns the absolute path of a file, which lasts until the next call, or NULL. */
+    const char *(*find)(void *user, const struct msy_content_root *root);
+    void *user;
 };
 
 struct msy_packs {
@@ -81,6 +91,12 @@ struct msy_packs {
     struct msy_pack_table packs, indexes;
     struct msy_pack_extent *extents;
     uint32_t extents_end, extents_cap;
+    struct msy_pack_link *links;
+    uint32_t links_count, links_cap;
+    bool has_links;                /* Also set by the record of a pack that has vanished. */
+    struct msy_pack_lender lender; /* Optional. */
+    struct msy_pack_chain *chain;  /* The one that was read last, or NULL. See pack_chain.h. */
+    void (*free_chain)(struct msy_pack_chain *chain);
     uint32_t *buckets, buckets_count;
     uint64_t multiplier;       /* Random, so that crafted ids do not share a bucket. */
     bool has_news;             /* The last refresh has found a new pack or a marker. */
@@ -116,11 +132,13 @@ meshsync_status msy_packs_new(struct msy_storage *storage, struct msy_packs **pa
 /* Waits for running requests, and discards what was not flushed. Accepts NULL. */
 void msy_packs_free(struct msy_packs *packs);
 
-/* True if a content is inline, or is complete in sound packs that are unretired or await the
- * flush. */
-bool msy_packs_have(struct msy_packs *packs, const struct msy_content_root *root);
-/* True if a part of a content is in no sound pack. A retired one counts, as its prune copies it. */
-bool msy_packs_lack(struct msy_packs *packs, const struct msy_content_root *root);
+/* Which packs count: all that exist now, the sound ones among them, or the sound ones that are
+ * unretired or await the flush. */
+enum msy_pack_standard { MSY_PACK_LISTED, MSY_PACK_READABLE, MSY_PACK_LASTING };
+bool msy_pack_meets(const struct msy_pack *pack, enum msy_pack_standard standard);
+/* True if a content is inline, or such packs have all its plain bytes. */
+bool msy_packs_cover_all(struct msy_packs *packs, const struct msy_content_root *root,
+                         enum msy_pack_standard standard);
 meshsync_status msy_packs_tick(void *user);
 /* Returns 0 for an unknown id. */
 uint32_t msy_packs_find(const struct msy_pack_table *table, const uint8_t *id);
@@ -139,14 +157,19 @@ void msy_packs_aim(const struct msy_packs *packs, const struct msy_pack_table *t
 /* The extents of a pack must be added in a row. */
 meshsync_status msy_packs_add_extent(struct msy_packs *packs, uint32_t number,
                                      const struct msy_cstore_extent *extent);
-/* Returns an extent as an entry of a catalog, without list nodes. */
+meshsync_status msy_packs_add_link(struct msy_packs *packs, uint32_t number,
+                                   const struct msy_pack_link *link);
+/* Replaces the extents of a pack with those of a catalog from msy_pack_catalog_decode(). */
+meshsync_status msy_packs_add_catalog(struct msy_packs *packs, uint32_t number,
+                                      const struct msy_cstore_catalog *catalog);
+/* Returns an extent that is no link as an entry of a catalog, without list nodes. */
 struct msy_cstore_entry msy_packs_entry(const struct msy_pack_extent *extent);
 /* Returns the next extent of a content, or 0. Start with 0. */
 uint32_t msy_packs_next_extent(const struct msy_packs *packs, const struct msy_content_root *root,
                                uint32_t after);
-/* Divides a range of a content into consecutive parts, and stores them in `parts` as struct
- * msy_pack_part. A reader needs bytes that exist now, so it gets listed packs, even retired ones,
- * and unsound ones if the others leave a gap. A writer needs bytes that will last, so it gets
+/* Divides a range of a content's plain bytes into consecutive parts, and stores them in `parts` as
+ * struct msy_pack_part. A reader needs bytes that exist now, so it gets listed packs, even retired
+ * ones, and unsound ones if the others leave a gap. A writer needs bytes that will last, so it gets
  * sound, unretired packs, even those still being uploaded. */
 meshsync_status msy_packs_cover(struct msy_packs *packs, const struct msy_content_root *root,
                                 struct msy_cstore_range range, bool is_reader,

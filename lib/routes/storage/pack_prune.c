@@ -7,6 +7,7 @@
 #include "files/all_references.h"
 #include "storage/marker.h"
 #include "storage/merge_rule.h"
+#include "storage/pack_bases.h"
 #include "storage/pack_damage.h"
 #include "storage/packs.h"
 #include "storage/state.h"
@@ -34,7 +35,8 @@ struct pack_pruner {
     bool needs_history, lacks_history;
     bool lacks_tag; /* A tag is unreadable, so the references are unknown. */
     struct msy_packs_pruned result;
-    struct msy_buf parts, wants;
+    struct msy_pack_bases bases;
+    struct msy_buf wants;
 };
 
 static bool pack_awaits_writers(const struct pack_pruner *pruner)
@@ -47,26 +49,6 @@ static bool pack_defers_deletion(const struct pack_pruner *pruner)
     return pruner->wait_ms > 0 || pack_awaits_writers(pruner);
 }
 
-static meshsync_status pack_note_reference(void *user, const struct msy_content_root *root)
-{
-    struct pack_pruner *pruner = user;
-    struct msy_packs *packs = pruner->packs;
-    uint32_t number = msy_packs_next_extent(packs, root, 0);
-    if (number == 0 || packs->extents[number].is_referenced) {
-        return MESHSYNC_OK;
-    }
-    for (; number != 0; number = msy_packs_next_extent(packs, root, number)) {
-        packs->extents[number].is_referenced = true;
-    }
-    const meshsync_status status = msy_packs_cover(
-        packs, root, (struct msy_cstore_range){0, root->size}, false, &pruner->parts);
-    const struct msy_pack_part *parts = (const void *)pruner->parts.data;
-    for (size_t i = 0; i < pruner->parts.len / sizeof *parts; i++) {
-        packs->extents[parts[i].extent].is_needed = true; /* Number 0 is not in use. */
-    }
-    return status;
-}
-
 static meshsync_status pack_find_references(struct pack_pruner *pruner)
 {
     struct msy_packs *packs = pruner->packs;
@@ -74,6 +56,7 @@ static meshsync_status pack_find_references(struct pack_pruner *pruner)
         packs->extents[i].is_referenced = packs->extents[i].is_needed = pruner->is_merge;
     }
     pruner->erasures = packs->storage->erasures;
+    msy_pack_bases_reset(&pruner->bases);
     if (packs->extents_end <= 1 || pruner->is_merge) {
         return MESHSYNC_OK;
     }
@@ -82,14 +65,16 @@ static meshsync_status pack_find_references(struct pack_pruner *pruner)
                                  ? pruner->pruning.protect(pruner->pruning.user)
                                  : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
-        status = msy_references_visit_all(space, pack_note_reference, pruner, packs->error);
+        status = msy_references_visit_all(space, msy_pack_bases_note, &pruner->bases, packs->error);
     }
     pruner->lacks_tag = status == MESHSYNC_E_BUSY;
     /* An offline member can still rename or tag a replaced file, without having its bytes. */
-    return status == MESHSYNC_OK && pruner->is_erasure
-               ? msy_references_visit_past(space, pack_note_reference, pruner,
-                                           &pruner->lacks_history, packs->error)
-               : status;
+    if (status == MESHSYNC_OK && pruner->is_erasure) {
+        status = msy_references_visit_past(space, msy_pack_bases_note, &pruner->bases,
+                                           &pruner->lacks_history, packs->error);
+    }
+    return status == MESHSYNC_OK ? msy_pack_bases_choose(&pruner->bases, pruner->is_erasure)
+                                 : status;
 }
 
 static bool pack_is_wasteful(struct pack_pruner *pruner, const struct msy_pack *pack)
@@ -163,8 +148,14 @@ static meshsync_status pack_rescue(struct pack_pruner *pruner)
         const struct msy_pack *pack = &packs->packs.items[extent->pack];
         const struct msy_pack_want want = {
             .root = extent->root, .range = extent->range, .resumed_fd = -1};
-        if (extent->is_referenced && pack->is_chosen && pack->is_listed &&
-            (!pack_defers_deletion(pruner) || !msy_packs_have(packs, &extent->root))) {
+        if (!extent->is_referenced || !pack->is_chosen || !pack->is_listed) {
+            continue;
+        }
+        if (extent->is_link) {
+            const struct msy_pack_link link = packs->links[extent->offset]; /* The array moves. */
+            status = msy_packs_put_link(packs, &link, true);
+        } else if (!pack_defers_deletion(pruner) ||
+                   !msy_packs_cover_all(packs, &extent->root, MSY_PACK_LASTING)) {
             status = msy_buf_append(&pruner->wants, &want, sizeof want);
         }
     }
@@ -172,6 +163,7 @@ static meshsync_status pack_rescue(struct pack_pruner *pruner)
         status = msy_packs_copy(packs, (void *)pruner->wants.data,
                                 pruner->wants.len / sizeof(struct msy_pack_want));
     }
+    status = status == MESHSYNC_OK ? msy_pack_bases_rescue(&pruner->bases) : status;
     return status == MESHSYNC_OK ? msy_packs_drain(packs) : status;
 }
 
@@ -238,6 +230,11 @@ static meshsync_status pack_delete_chosen(struct pack_pruner *pruner)
         status = msy_storage_read(packs->storage, packs->error);
         status = status == MESHSYNC_OK ? msy_packs_refresh(packs) : status;
         status = status == MESHSYNC_OK ? pack_find_references(pruner) : status;
+        /* A listing can miss a link that is being moved, and an erasure spares no possible base. */
+        if (status == MESHSYNC_OK && pruner->is_erasure && pruner->bases.lacks_path) {
+            status = msy_packs_refresh(packs);
+            status = status == MESHSYNC_OK ? pack_find_references(pruner) : status;
+        }
         if (status == MESHSYNC_OK) {
             status = pack_rescue(pruner);
             status = pruner->is_merge ? pack_rescue_singly(pruner, status) : status;
@@ -297,8 +294,8 @@ static meshsync_status pack_prune_once(struct pack_pruner *pruner)
         return msy_fail(packs->error, MESHSYNC_E_REFUSED,
                         "this device may not delete from the storage; ask an administrator");
     }
-    msy_buf_init(&pruner->parts, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
-    pruner->wants = pruner->parts;
+    msy_buf_init(&pruner->wants, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
+    msy_pack_bases_init(&pruner->bases, packs);
     meshsync_status status = msy_packs_refresh(packs);
     status = status == MESHSYNC_OK ? pack_find_references(pruner) : status;
     const bool has_chosen = status == MESHSYNC_OK && pack_choose(pruner);
@@ -310,7 +307,9 @@ static meshsync_status pack_prune_once(struct pack_pruner *pruner)
         pack_note_checked(pruner);
     }
     status = status == MESHSYNC_OK ? msy_packs_write_index(packs, true) : status;
-    msy_buf_fini(&pruner->parts);
+    pruner->result.base_bytes = pruner->bases.base_bytes;
+    pruner->result.lacks_path = pruner->bases.lacks_path;
+    msy_pack_bases_fini(&pruner->bases);
     msy_buf_fini(&pruner->wants);
     return status == MESHSYNC_OK && !has_chosen ? MESHSYNC_E_END : status;
 }
@@ -385,7 +384,8 @@ meshsync_status msy_packs_merge(struct msy_packs *packs)
     struct pack_pruner pruner = {.packs = packs, .is_merge = true};
     struct msy_buf list;
     msy_buf_init(&list, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
-    pruner.parts = pruner.wants = list;
+    pruner.wants = list;
+    msy_pack_bases_init(&pruner.bases, packs);
     meshsync_status status = pack_find_merge(packs, &list);
     bool merges = status == MESHSYNC_OK && list.len > 0 && !packs->storage->has_weak_listings &&
                   msy_packs_can_delete(packs);
@@ -403,7 +403,7 @@ meshsync_status msy_packs_merge(struct msy_packs *packs)
     }
     status = merges ? pack_delete_chosen(&pruner) : status;
     status = merges && status == MESHSYNC_OK ? msy_packs_write_index(packs, false) : status;
-    msy_buf_fini(&pruner.parts);
+    msy_pack_bases_fini(&pruner.bases);
     msy_buf_fini(&pruner.wants);
     msy_buf_fini(&list);
     return status;

@@ -25,6 +25,7 @@ struct pack_piece {
 struct pack_reader {
     struct msy_packs *packs;
     const struct msy_pack_read *read;
+    const struct msy_pack_reading *how;
     struct msy_buf open, planned, parts; /* The first two have struct pack_piece. */
     meshsync_error failure;
     uint32_t relists;
@@ -67,7 +68,7 @@ static meshsync_status pack_complete_entries(struct msy_pack_job *job)
     for (size_t i = 0; i < job->pieces_count && status == MESHSYNC_OK; i++) {
         if (entries[i].extent.root.levels > 0 && job->catalog.len == 0 &&
             (status = pack_load_catalog(job)) == MESHSYNC_OK) {
-            status = msy_cold_catalog_decode(msy_buf_bytes(&job->catalog), job->data_bytes,
+            status = msy_pack_catalog_decode(msy_buf_bytes(&job->catalog), job->data_bytes,
                                              &job->data, &catalog);
         }
         if (status == MESHSYNC_OK && pieces[i].entry < catalog.count) {
@@ -81,6 +82,17 @@ static meshsync_status pack_complete_entries(struct msy_pack_job *job)
     return status;
 }
 
+static void pack_cut_entries(struct msy_pack_job *job)
+{
+    struct msy_cstore_entry *entries = (void *)job->entries.data;
+    for (size_t i = 0; i < job->pieces_count; i++) {
+        struct msy_cstore_extent *extent = &entries[i].extent;
+        const struct msy_cstore_range range = pack_pieces_of(job)[i].range;
+        extent->offset += extent->offset != MSY_CSTORE_HOLE ? range.first - extent->range.first : 0;
+        extent->range = range;
+    }
+}
+
 static meshsync_status pack_download(struct msy_pack_job *job)
 {
     const struct pack_reader *reader = job->user;
@@ -88,7 +100,10 @@ static meshsync_status pack_download(struct msy_pack_job *job)
     const int fd = reader->read->wants[pack_pieces_of(job)->want].resumed_fd;
     struct msy_cstore_range span = {UINT64_MAX, 0};
     struct msy_buf *data = &job->data;
-    meshsync_status status = pack_complete_entries(job);
+    if (reader->how->is_raw) {
+        pack_cut_entries(job);
+    }
+    meshsync_status status = reader->how->is_raw ? MESHSYNC_OK : pack_complete_entries(job);
     for (size_t i = 0; i < job->pieces_count; i++) {
         const struct msy_cstore_extent *extent = &entries[i].extent;
         if (extent->offset != MSY_CSTORE_HOLE) {
@@ -108,9 +123,10 @@ static meshsync_status pack_download(struct msy_pack_job *job)
         }
         status = msy_pack_get(&job->object, span, data, &job->error);
     }
-    return status == MESHSYNC_OK ? msy_pack_verify(data->alloc, entries, job->pieces_count,
-                                                   msy_buf_bytes(data), job->first)
-                                 : status;
+    return status == MESHSYNC_OK && !reader->how->is_raw
+               ? msy_pack_verify(data->alloc, entries, job->pieces_count, msy_buf_bytes(data),
+                                 job->first)
+               : status;
 }
 
 /* ---- On the session's thread ---- */
@@ -177,6 +193,23 @@ static int pack_piece_order(const void *a, const void *b)
     return left->extent != right->extent ? (left->extent < right->extent ? -1 : 1)
                                          : (left->range.first > right->range.first) -
                                                (left->range.first < right->range.first);
+}
+
+/* Delivers the open pieces for which patches are cheaper than plain bytes, as far as it can. */
+static meshsync_status pack_follow_links(struct pack_reader *reader)
+{
+    struct pack_piece *pieces = (void *)reader->open.data;
+    meshsync_status status = MESHSYNC_OK;
+    size_t kept = 0;
+    for (size_t i = 0; i < reader->open.len / sizeof *pieces && status == MESHSYNC_OK; i++) {
+        status = reader->how->decode(reader->how->user, &reader->read->wants[pieces[i].want],
+                                     &pieces[i].range, &reader->failure);
+        if (pieces[i].range.first < pieces[i].range.end) {
+            pieces[kept++] = pieces[i];
+        }
+    }
+    reader->open.len = kept * sizeof *pieces;
+    return status;
 }
 
 /* Moves the open pieces that a pack has to the plan. */
@@ -300,9 +333,24 @@ static meshsync_status pack_relist(struct pack_reader *reader)
                     packs->storage->url);
 }
 
-meshsync_status msy_packs_read(struct msy_packs *packs, const struct msy_pack_read *read)
+static meshsync_status pack_read_round(struct pack_reader *reader)
 {
-    struct pack_reader reader = {.packs = packs, .read = read, .is_outdated = true};
+    meshsync_status status = reader->packs->has_links && reader->how->decode != NULL
+                                 ? pack_follow_links(reader)
+                                 : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || reader->open.len == 0) {
+        return status;
+    }
+    status = pack_plan(reader);
+    return status != MESHSYNC_OK     ? status
+           : reader->planned.len > 0 ? pack_run_plan(reader)
+                                     : pack_relist(reader);
+}
+
+meshsync_status msy_packs_read_plain(struct msy_packs *packs, const struct msy_pack_read *read,
+                                     const struct msy_pack_reading *how)
+{
+    struct pack_reader reader = {.packs = packs, .read = read, .how = how, .is_outdated = true};
     meshsync_status status = MESHSYNC_OK;
     msy_buf_init(&reader.open, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
     reader.planned = reader.parts = reader.open;
@@ -310,9 +358,8 @@ meshsync_status msy_packs_read(struct msy_packs *packs, const struct msy_pack_re
         const struct pack_piece piece = {.range = read->wants[i].range, .want = i};
         status = msy_buf_append(&reader.open, &piece, sizeof piece);
     }
-    while (status == MESHSYNC_OK && reader.open.len > 0 &&
-           (status = pack_plan(&reader)) == MESHSYNC_OK) {
-        status = reader.planned.len > 0 ? pack_run_plan(&reader) : pack_relist(&reader);
+    while (status == MESHSYNC_OK && reader.open.len > 0) {
+        status = pack_read_round(&reader);
     }
     for (uint32_t i = 1; reader.has_bad && i < packs->extents_end; i++) {
         packs->extents[i].is_bad = false;

@@ -5,8 +5,9 @@
 #include "base/buf.h"
 #include "files/spaces.h"
 #include "files/worker.h"
+#include "storage/pack_decode.h"
 #include "storage/pack_index.h"
-#include "storage/pack_read.h"
+#include "storage/pack_path.h"
 #include "storage/pack_send.h"
 #include "storage/state.h"
 

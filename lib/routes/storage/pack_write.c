@@ -3,14 +3,12 @@
  * verified before it leaves, because nobody uploads the contents of a listed pack again. */
 #include "storage/pack_write.h"
 
-#include <stdlib.h>
-
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "fs/fs.h"
 #include "storage/pack_damage.h"
+#include "storage/pack_decode.h"
 #include "storage/pack_index.h"
-#include "storage/pack_read.h"
 #include "storage/storage_time.h"
 
 enum { PACK_UNINDEXED_BYTES_MAX = 1 << 30 };
@@ -34,7 +32,7 @@ static meshsync_status pack_fail_changed(meshsync_error *error)
 static meshsync_status pack_upload(struct msy_pack_job *job)
 {
     struct msy_cstore_catalog catalog;
-    meshsync_status status = msy_cold_catalog_decode(msy_buf_bytes(&job->catalog), job->data.len,
+    meshsync_status status = msy_pack_catalog_decode(msy_buf_bytes(&job->catalog), job->data.len,
                                                      &job->entries, &catalog);
     if (status == MESHSYNC_OK) {
         status = msy_pack_verify(job->data.alloc, catalog.entries, catalog.count,
@@ -99,36 +97,6 @@ uint64_t msy_packs_uploaded_bytes(const struct msy_packs *packs)
 
 /* ---- Entries ---- */
 
-/* Gathers the list nodes of an extent in job->entries. The extent ends where the pack is full, and
- * where a run of zeros starts or ends. */
-static meshsync_status pack_walk(struct msy_pack_job *job, struct msy_tree_cursor *tree,
-                                 struct msy_cstore_extent *extent)
-{
-    const uint64_t end = extent->range.end;
-    uint64_t seen[MSY_CONTENT_LEVELS_MAX] = {0};
-    struct msy_cstore_range *range = &extent->range;
-    struct msy_tree_item chunk;
-    meshsync_status status = msy_tree_find(tree, range->first, 0, &chunk);
-    msy_buf_reset(&job->entries);
-    range->first = range->end = chunk.offset;
-    if (status == MESHSYNC_OK && msy_pack_is_zeros(&chunk.root)) {
-        extent->offset = MSY_CSTORE_HOLE;
-        range->end += chunk.root.size * chunk.repeats;
-        return msy_cold_nodes_add(&job->entries, tree, seen);
-    }
-    while (status == MESHSYNC_OK && !msy_pack_is_zeros(&chunk.root)) {
-        status = msy_cold_nodes_add(&job->entries, tree, seen);
-        range->end += chunk.root.size;
-        if (range->end >= end ||
-            job->data.len + job->catalog.len + job->entries.len + range->end - range->first >=
-                MSY_PACK_BYTES) {
-            break;
-        }
-        status = status == MESHSYNC_OK ? msy_tree_find(tree, range->end, 0, &chunk) : status;
-    }
-    return status;
-}
-
 static meshsync_status pack_fill(const struct msy_packs *packs, const struct pack_source *source,
                                  struct msy_cstore_range range)
 {
@@ -157,13 +125,24 @@ static meshsync_status pack_fill(const struct msy_packs *packs, const struct pac
     return status;
 }
 
+static meshsync_status pack_submit_full(struct msy_packs *packs)
+{
+    const struct msy_pack_job *job = packs->filling;
+    return job->data.len + job->catalog.len >= MSY_PACK_BYTES ||
+                   packs->packs.items[job->number].count == MSY_COLD_ENTRIES_MAX
+               ? msy_packs_submit(packs)
+               : packs->failed;
+}
+
 /* Adds the start of a range to the current pack, and advances the range. */
 static meshsync_status pack_add_entry(struct msy_packs *packs, const struct pack_source *source,
                                       struct msy_cstore_range *range)
 {
     struct msy_cstore_entry entry = {.extent = {.root = source->tree->root, .range = *range}};
     struct msy_pack_job *job = packs->filling;
-    meshsync_status status = pack_walk(job, source->tree, &entry.extent);
+    meshsync_status status =
+        msy_pack_extent_cut(source->tree, MSY_PACK_BYTES - job->data.len - job->catalog.len,
+                            &entry.extent, &job->entries);
     if (status == MESHSYNC_OK && entry.extent.offset != MSY_CSTORE_HOLE) {
         status = pack_fill(packs, source, entry.extent.range);
     }
@@ -181,10 +160,7 @@ static meshsync_status pack_add_entry(struct msy_packs *packs, const struct pack
     status = msy_cold_catalog_add(&job->catalog, &entry);
     packs->failed =
         status == MESHSYNC_OK ? msy_packs_add_extent(packs, job->number, &entry.extent) : status;
-    return job->data.len + job->catalog.len >= MSY_PACK_BYTES ||
-                   packs->packs.items[job->number].count == MSY_COLD_ENTRIES_MAX
-               ? msy_packs_submit(packs)
-               : packs->failed;
+    return pack_submit_full(packs);
 }
 
 /* Adds the parts of a range that no unretired pack has. */
@@ -212,40 +188,6 @@ static meshsync_status pack_add_range(struct msy_packs *packs, const struct pack
 
 /* ---- From a file ---- */
 
-struct pack_node {
-    uint8_t id[MSY_CONTENT_ID_BYTES];
-    size_t at, len;
-};
-/* The hash tree of a file, which takes about 0.6 MB for each GB. */
-struct pack_nodes {
-    struct msy_buf sorted, bytes;
-};
-
-static meshsync_status pack_nodes_put(void *user, const struct msy_content_root *root,
-                                      meshsync_bytes bytes)
-{
-    struct pack_nodes *nodes = user;
-    struct pack_node node = {.at = nodes->bytes.len, .len = bytes.len};
-    memcpy(node.id, root->id, sizeof node.id);
-    const meshsync_status status = msy_buf_append(&nodes->bytes, bytes.data, bytes.len);
-    return status == MESHSYNC_OK ? msy_buf_append(&nodes->sorted, &node, sizeof node) : status;
-}
-
-static int pack_node_order(const void *a, const void *b)
-{
-    return memcmp(a, b, MSY_CONTENT_ID_BYTES);
-}
-
-static meshsync_status pack_nodes_get(void *user, const uint8_t hash[MSY_CONTENT_ID_BYTES],
-                                      struct msy_buf *out)
-{
-    const struct pack_nodes *nodes = user;
-    const struct pack_node *node = bsearch(
-        hash, nodes->sorted.data, nodes->sorted.len / sizeof *node, sizeof *node, pack_node_order);
-    return node != NULL ? msy_buf_append(out, nodes->bytes.data + node->at, node->len)
-                        : MESHSYNC_E_INTERNAL;
-}
-
 /* Only the upload counts as progress. */
 static meshsync_status pack_tick_hashing(void *user, uint64_t done_bytes, uint64_t total_bytes)
 {
@@ -254,38 +196,82 @@ static meshsync_status pack_tick_hashing(void *user, uint64_t done_bytes, uint64
     return msy_packs_tick(user);
 }
 
-meshsync_status msy_packs_add_file(struct msy_packs *packs, int fd,
-                                   const struct msy_cstore_progress *progress,
-                                   struct msy_cstore_added *added)
+meshsync_status msy_packs_add_hashed(struct msy_packs *packs, struct msy_pack_file *file)
+{
+    struct msy_tree_cursor tree;
+    msy_pack_nodes_cursor(&file->nodes, &file->root, &tree);
+    const meshsync_status status =
+        pack_add_range(packs, &(struct pack_source){.tree = &tree, .fd = file->fd},
+                       (struct msy_cstore_range){0, file->root.size});
+    msy_tree_cursor_fini(&tree);
+    return status;
+}
+
+meshsync_status msy_packs_add_encoded(struct msy_packs *packs, int fd,
+                                      const struct msy_cstore_progress *progress,
+                                      const struct msy_pack_encoder *encoder,
+                                      struct msy_cstore_added *added)
 {
     const struct msy_cstore_progress outer = packs->progress;
     const struct msy_cstore_progress hashing = {.report = pack_tick_hashing, .user = packs};
-    struct pack_nodes nodes;
-    const struct msy_cstore_lists lists = {pack_nodes_put, &nodes};
-    struct msy_tree_cursor tree;
-    msy_buf_init(&nodes.bytes, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
-    nodes.sorted = nodes.bytes;
+    struct msy_pack_file file = {.fd = fd};
+    const struct msy_cstore_lists lists = {msy_pack_nodes_put, &file.nodes};
+    msy_pack_nodes_init(&file.nodes, packs->alloc);
     packs->progress = progress != NULL ? *progress : outer;
     packs->reported_bytes = 0;
     meshsync_status status =
         msy_cstore_hash_lists(packs->alloc, fd, &hashing, &lists, added, packs->error);
     if (status == MESHSYNC_OK && added->root.size > MSY_CONTENT_INLINE_BYTES_MAX) {
-        if (nodes.sorted.len > 0) {
-            qsort(nodes.sorted.data, nodes.sorted.len / sizeof(struct pack_node),
-                  sizeof(struct pack_node), pack_node_order);
-        }
-        msy_tree_cursor_init(&tree, packs->alloc, &added->root);
-        tree.load = pack_nodes_get;
-        tree.user = &nodes;
-        status = pack_add_range(packs, &(struct pack_source){.tree = &tree, .fd = fd},
-                                (struct msy_cstore_range){0, added->root.size});
-        msy_tree_cursor_fini(&tree);
+        file.root = added->root;
+        msy_pack_nodes_sort(&file.nodes);
+        status = encoder != NULL                     ? encoder->add(encoder->user, &file)
+                 : msy_packs_have(packs, &file.root) ? packs->failed
+                                                     : msy_packs_add_hashed(packs, &file);
     }
     packs->progress = outer;
     packs->reported_bytes = 0;
-    msy_buf_fini(&nodes.bytes);
-    msy_buf_fini(&nodes.sorted);
+    msy_pack_nodes_fini(&file.nodes);
     return status;
+}
+
+meshsync_status msy_packs_add_file(struct msy_packs *packs, int fd,
+                                   const struct msy_cstore_progress *progress,
+                                   struct msy_cstore_added *added)
+{
+    return msy_packs_add_encoded(packs, fd, progress, NULL, added);
+}
+
+/* ---- Links ---- */
+
+static meshsync_status pack_add_plain(void *packs, struct msy_pack_file *file)
+{
+    return msy_packs_add_hashed(packs, file);
+}
+
+meshsync_status msy_packs_add_carrier(struct msy_packs *packs, int fd,
+                                      struct msy_cstore_added *added)
+{
+    return msy_packs_add_encoded(packs, fd, NULL, &(struct msy_pack_encoder){pack_add_plain, packs},
+                                 added);
+}
+
+meshsync_status msy_packs_put_link(struct msy_packs *packs, const struct msy_pack_link *link,
+                                   bool is_copy)
+{
+    if (packs->failed != MESHSYNC_OK || msy_pack_link_find_lasting(packs, link) != 0) {
+        return packs->failed;
+    }
+    meshsync_status status = packs->filling == NULL ? pack_begin(packs) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct msy_pack_job *job = packs->filling;
+    if (is_copy) { /* It may await an erasure, like copied bytes. */
+        packs->packs.items[job->number].erasures = 0;
+    }
+    status = msy_pack_link_add(&job->catalog, link);
+    packs->failed = status == MESHSYNC_OK ? msy_packs_add_link(packs, job->number, link) : status;
+    return pack_submit_full(packs);
 }
 
 /* ---- From other packs, and from the store ---- */

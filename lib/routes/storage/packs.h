@@ -21,6 +21,8 @@ meshsync_status msy_packs_receive(struct msy_packs *packs, bool waits);
 struct msy_packs_pruned {
     uint64_t freed_bytes;
     uint64_t spared_bytes; /* Not needed, but in packs that are younger than the grace period. */
+    uint64_t base_bytes;   /* Not referenced, but the patches of referenced contents need them. */
+    bool lacks_path;       /* A referenced content is missing, so all that may be its base stays. */
     uint64_t wait_ms; /* If not 0, a prune after this time deletes the packs that were retired. */
 };
 struct msy_packs_pruning {
