@@ -53,7 +53,8 @@ bool msy_cs_bypasses_budget(struct msy_cstore *store, const struct msy_content_r
         return false;
     }
     msy_cs_load(store, root, &record);
-    return msy_cs_is_passing(&record.is) && msy_cs_disk_spare(&store->disk) >= (int64_t)bytes;
+    return (msy_cs_is_passing(&record.is) || msy_cs_root_equal(root, &store->freed)) &&
+           msy_cs_disk_spare(&store->disk) >= (int64_t)bytes;
 }
 
 static uint64_t budget_attainable(const struct msy_cstore *store)

@@ -10,7 +10,8 @@
 bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes);
 /* True if the disk and the budget have this much free space, without any eviction. */
 bool msy_cs_has_room(const struct msy_cstore *store, uint64_t disk_bytes, uint64_t budget_bytes);
-/* True if these bytes pass through to a folder and fit the disk. `root` may be NULL. */
+/* True if these bytes fit the disk, and either pass through to a folder or are needed for an
+ * erasure. `root` may be NULL. */
 bool msy_cs_bypasses_budget(struct msy_cstore *store, const struct msy_content_root *root,
                             uint64_t bytes);
 

@@ -32,6 +32,7 @@ static meshsync_status erase_unlink(struct msy_cstore *store, const struct msy_c
 {
     struct msy_cs_record record;
     msy_cs_begin_update(store);
+    memset(&store->freed, 0, sizeof store->freed);
     msy_cs_load(store, root, &record);
     if (copied == MESHSYNC_E_STORE_FULL && !msy_cs_must_stay(&record.is)) {
         msy_cs_drop_bytes(store, &record);
@@ -46,6 +47,9 @@ static meshsync_status erase_unlink(struct msy_cstore *store, const struct msy_c
 static meshsync_status erase_free(struct msy_cstore *store, const struct msy_content_root *root)
 {
     struct msy_cstore_link_job *job = NULL;
+    msy_cs_begin(store);
+    store->freed = *root;
+    (void)msy_cs_end(store);
     meshsync_status status = msy_cs_link_copy_new(store, root, &job);
     status = status == MESHSYNC_OK ? msy_cstore_link_run(job, NULL, NULL) : status;
     status = status == MESHSYNC_E_NOT_FOUND ? erase_rescue(store, root) : status;

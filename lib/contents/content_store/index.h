@@ -121,6 +121,7 @@ struct msy_cstore {
     uint64_t splits;
     struct msy_cs_patcher *patcher; /* Belongs to the same thread, like `base_misses`. */
     uint32_t base_misses;
+    struct msy_content_root freed; /* The dependant that an erasure is copying, or zeros. */
     struct msy_cs_decoder *decoders[MSY_CS_DECODERS]; /* Idle ones, or NULL. */
     /* For each rank, the whole replaced contents before this recency have a higher one. */
     uint64_t spared_recency[MSY_CS_RANK_MAX];

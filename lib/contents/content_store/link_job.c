@@ -3,14 +3,19 @@
  * Builds and applies patches in bounded steps. The results pass through a writer, so nothing is
  * visible before the last step.
  *
- *     building: ENCODE -> CHECK -> DONE      applying: DECODE -> DONE      copying: COPY -> DONE
+ *     building: ENCODE -> CHECK -> PROVE -> DONE
+ *     applying: DECODE -> DONE
+ *     copying:  COPY -> DONE
+ *
+ * The encoder trusts its sources, and a patch against damaged bytes would become wrong as soon as
+ * they are repaired. So the base is verified, and then the stored patch is decoded and hashed.
  */
 #include "content_store/ingest.h"
 #include "content_store/patched.h"
 #include "content_store/read.h"
 
-enum { JOB_BUFFER_BYTES = MSY_PATCH_BLOCK_BYTES, JOB_STEP_BYTES = 8 << 20 };
-enum job_phase { JOB_ENCODE, JOB_CHECK, JOB_DECODE, JOB_COPY, JOB_DONE };
+enum { JOB_BUFFER_BYTES = MSY_PATCH_BLOCK_BYTES, JOB_STEP_BYTES = 8 << 20, JOB_CHUNKS_MAX = 16 };
+enum job_phase { JOB_ENCODE, JOB_CHECK, JOB_PROVE, JOB_DECODE, JOB_COPY, JOB_DONE };
 
 struct msy_cstore_link_job {
     struct msy_cstore *store;
@@ -19,15 +24,13 @@ struct msy_cstore_link_job {
     struct msy_content_root held[MSY_PATCH_CHAIN_MAX + 2];
     size_t held_count;
     struct msy_cstore_writer *writer; /* NULL if an existing patch is only checked. */
-    struct msy_cs_decoder *decoder;   /* The links to apply, or the lineage of a base. */
+    struct msy_cs_decoder *decoder;   /* The links to apply or prove, or the lineage of a base. */
 
     struct msy_cstore_patch_source sources[2]; /* Target and base, like `chains`. */
     struct msy_patch_chain chains[2];
     struct msy_patch_writer *encoder;
     uint64_t patch_bytes;
 
-    struct msy_content_root unchecked[2];
-    size_t unchecked_count;
     struct msy_cstore_reader *reader;
     uint64_t offset;
     uint8_t *buffer; /* NULL until it is needed. */
@@ -115,11 +118,9 @@ static meshsync_status job_start_encoding(struct msy_cstore_link_job *job,
         return MESHSYNC_E_UNSUPPORTED;
     }
     job->phase = JOB_ENCODE;
-    job->unchecked_count = roots[1]->size > 0 ? 2 : 1;
-    for (size_t i = 0; i < job->unchecked_count; i++) {
+    for (size_t i = 0; i < 2; i++) {
         msy_cstore_patch_source_init(&job->sources[i], store, roots[i]);
         job->chains[i].plain = job->sources[i].source;
-        job->unchecked[i] = *roots[i];
     }
     meshsync_status status =
         lineage->count > 0 ? msy_cs_decoder_new(store, lineage, &job->decoder) : MESHSYNC_OK;
@@ -171,8 +172,6 @@ meshsync_status msy_cs_link_build_own_new(struct msy_cstore *store,
         return job_started(job_start_encoding(job, &lineage, store->disk.memory != NULL), out);
     }
     job->phase = JOB_CHECK;
-    job->unchecked[job->unchecked_count++] = job->link.patch;
-    job->unchecked[job->unchecked_count++] = job->link.base;
     return job_started(job_hold(job, &job->link.patch), out);
 }
 
@@ -277,21 +276,27 @@ static meshsync_status job_encode(struct msy_cstore_link_job *job)
                : MESHSYNC_E_UNSUPPORTED;
 }
 
+static meshsync_status job_buffer(struct msy_cstore_link_job *job)
+{
+    if (job->buffer == NULL) {
+        job->buffer = msy_new(job->store->options.alloc, JOB_BUFFER_BYTES);
+    }
+    return job->buffer != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+}
+
 /* Reads the next bytes of a content into the buffer, and verifies them unless they are decoded. */
 static meshsync_status job_read(struct msy_cstore_link_job *job,
                                 const struct msy_content_root *root, size_t *len)
 {
     *len = msy_cs_min(JOB_BUFFER_BYTES, root->size - job->offset);
-    if (job->buffer == NULL) {
-        job->buffer = msy_new(job->store->options.alloc, JOB_BUFFER_BYTES);
-    }
-    if (job->buffer == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
+    meshsync_status status = job_buffer(job);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     if (job->phase == JOB_DECODE) {
         return msy_cs_decoder_read(job->decoder, job->offset, job->buffer, *len);
     }
-    const meshsync_status status =
+    status =
         job->reader == NULL ? msy_cstore_reader_new(job->store, root, &job->reader) : MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
         return status;
@@ -317,11 +322,11 @@ static meshsync_status job_pass(struct msy_cstore_link_job *job,
     return status == MESHSYNC_OK && job->offset == root->size ? MESHSYNC_E_END : status;
 }
 
-static meshsync_status job_record(struct msy_cstore_link_job *job)
+static meshsync_status job_record(struct msy_cstore_link_job *job, bool is_verified)
 {
     struct msy_cstore *store = job->store;
     struct msy_cs_record patch;
-    job->link.is_verified = true;
+    job->link.is_verified = is_verified;
     msy_cs_begin_update(store);
     msy_cs_load(store, &job->link.patch, &patch);
     (void)msy_cs_check(store, msy_cs_is_stored(&patch) ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND);
@@ -337,29 +342,86 @@ static meshsync_status job_publish_patch(struct msy_cstore_link_job *job)
         return status;
     }
     job->link.patch = added.root;
-    status = job_record(job);
+    status = job_record(job, false);
     if (status != MESHSYNC_OK) {
         (void)msy_cstore_remove(job->store, &added.root); /* Otherwise it expires as cache. */
     }
     return status == MESHSYNC_OK ? job_hold(job, &added.root) : status;
 }
 
-/* The encoder has trusted its sources. A patch against damaged bytes would become wrong as soon as
- * they are repaired. */
 static meshsync_status job_check(struct msy_cstore_link_job *job)
 {
-    const meshsync_status status = job_pass(job, &job->unchecked[job->unchecked_count - 1]);
+    meshsync_status status = job_pass(job, &job->link.base);
     if (status != MESHSYNC_E_END) {
         return status;
     }
     msy_cstore_reader_free(job->reader);
+    msy_cs_decoder_free(job->decoder);
     job->reader = NULL;
+    job->decoder = NULL;
     job->offset = 0;
-    if (--job->unchecked_count > 0) {
-        return MESHSYNC_OK;
+    job->phase = JOB_PROVE;
+    status = job->writer != NULL ? job_publish_patch(job) : MESHSYNC_OK;
+    const struct msy_cs_lineage lineage = {job->link.base, {job->link.patch}, 1};
+    return status == MESHSYNC_OK ? msy_cs_decoder_new(job->store, &lineage, &job->decoder) : status;
+}
+
+/* Decodes the next chunks, and compares them with the target's list. */
+static meshsync_status job_prove_chunks(struct msy_cstore_link_job *job,
+                                        struct msy_tree_cursor *cursor)
+{
+    uint8_t expected[JOB_CHUNKS_MAX][MSY_CONTENT_ID_BYTES];
+    uint8_t hashes[JOB_CHUNKS_MAX][MSY_CONTENT_ID_BYTES];
+    meshsync_bytes chunks[JOB_CHUNKS_MAX];
+    size_t count = 0;
+    size_t len = 0;
+    meshsync_status status = job_buffer(job);
+    while (status == MESHSYNC_OK && count < JOB_CHUNKS_MAX &&
+           job->offset + len < cursor->root.size && len + MSY_CHUNK_BYTES_MAX <= JOB_BUFFER_BYTES) {
+        struct msy_tree_item chunk = {.offset = 0};
+        status = msy_tree_find(cursor, job->offset + len, 0, &chunk);
+        if (status == MESHSYNC_OK && chunk.root.size > MSY_CHUNK_BYTES_MAX) {
+            return MESHSYNC_E_NOT_FOUND; /* The reference is false. */
+        }
+        memcpy(expected[count], chunk.root.id, sizeof chunk.root.id);
+        chunks[count++] = msy_bytes(job->buffer + len, chunk.root.size);
+        len += chunk.root.size;
+    }
+    status = status == MESHSYNC_OK
+                 ? msy_cs_decoder_read(job->decoder, job->offset, job->buffer, len)
+                 : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_chunks_hash(chunks, count, hashes);
+    job->offset += len;
+    return memcmp(hashes, expected, count * sizeof hashes[0]) == 0 ? MESHSYNC_OK
+                                                                   : MESHSYNC_E_STORE_CORRUPT;
+}
+
+static meshsync_status job_prove(struct msy_cstore_link_job *job)
+{
+    const struct msy_content_root *target = &job->link.target;
+    struct msy_cstore_range range = {job->offset,
+                                     msy_cs_min(job->offset + JOB_STEP_BYTES, target->size)};
+    struct msy_cstore_tree tree;
+    meshsync_status status = MESHSYNC_OK;
+    msy_cstore_tree_init(&tree, job->store, target);
+    while (job->offset < range.end && status == MESHSYNC_OK) {
+        status = job_prove_chunks(job, &tree.cursor);
+    }
+    msy_tree_cursor_fini(&tree.cursor);
+    if (status == MESHSYNC_E_STORE_CORRUPT) { /* The target's own bytes may be the cause. */
+        range.end = job->offset;
+        (void)msy_cstore_verify(job->store, target, &range, NULL);
+        (void)msy_cstore_link_drop(job->store, &job->link); /* Otherwise it expires as cache. */
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    if (status != MESHSYNC_OK || job->offset < target->size) {
+        return status;
     }
     job->phase = JOB_DONE;
-    return job->writer != NULL ? job_publish_patch(job) : MESHSYNC_OK;
+    return job_record(job, true);
 }
 
 static meshsync_status job_store_target(struct msy_cstore_link_job *job)
@@ -373,7 +435,7 @@ static meshsync_status job_store_target(struct msy_cstore_link_job *job)
     status = msy_cstore_writer_finish(job->writer, &added, NULL);
     /* The target is stored, even if its link cannot be recorded. */
     if (status == MESHSYNC_OK && job->decoder != NULL && job->decoder->chain.count == 1) {
-        job->link.is_verified = job_record(job) == MESHSYNC_OK;
+        job->link.is_verified = job_record(job, true) == MESHSYNC_OK;
     }
     return status == MESHSYNC_E_CONFLICT ? MESHSYNC_E_STORE_CORRUPT : status;
 }
@@ -387,6 +449,7 @@ meshsync_status msy_cstore_link_step(struct msy_cstore_link_job *job, struct msy
     switch (job->phase) {
     case JOB_ENCODE: status = job_encode(job); break;
     case JOB_CHECK: status = job_check(job); break;
+    case JOB_PROVE: status = job_prove(job); break;
     case JOB_DECODE:
     case JOB_COPY: status = job_store_target(job); break;
     case JOB_DONE: break;

@@ -11,8 +11,9 @@
 #include "system/thread.h"
 
 enum {
-    PATCHER_LIVE_DEPTH_MAX = 3, /* A live content after more patches also keeps its file. */
-    PATCHER_LOOKS_MAX = 64      /* Candidates that one step examines. */
+    PATCHER_LIVE_DEPTH_MAX =
+        3,                 /* After more patches, a live content needs a file to be read from. */
+    PATCHER_LOOKS_MAX = 64 /* Candidates that one step examines. */
 };
 
 struct msy_cs_patcher {
@@ -89,7 +90,8 @@ static bool patcher_may_shed(struct msy_cstore *store, const struct msy_cs_recor
     }
     msy_cs_lineage_of(store, &record->root, true, &lineage);
     return stage == MSY_CS_STAGE_REPLACED ||
-           (stage == MSY_CS_STAGE_LIVE && lineage.count <= PATCHER_LIVE_DEPTH_MAX &&
+           (stage == MSY_CS_STAGE_LIVE &&
+            (lineage.count <= PATCHER_LIVE_DEPTH_MAX || record->is.copies > 0) &&
             !patcher_is_mapped(store, record));
 }
 

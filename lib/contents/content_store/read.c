@@ -35,7 +35,8 @@ struct read_span {
     bool is_damaged[READ_CHUNKS_MAX];
     uint64_t damaged_bytes;         /* Accumulates over reads. */
     struct msy_cs_decoder *decoder; /* Only a reader keeps one. */
-    bool has_extents;               /* The cold tier may have what the last read lacked. */
+    bool prefers_copies; /* A folder's file is faster than patches, but tests none of them. */
+    bool has_extents;    /* The cold tier may have what the last read lacked. */
 };
 
 struct msy_cstore_reader {
@@ -254,6 +255,10 @@ static meshsync_status read_span(struct msy_cstore *store, const struct msy_cont
     int lookups = 0;
     do {
         status = read_open(store, &record, range, &file, &result);
+        if (span->prefers_copies && msy_cs_is_patched(&record.is) && record.is.copies > 0 &&
+            read_copies(store, root, span) == MESHSYNC_OK) {
+            return MESHSYNC_OK;
+        }
         result =
             status == MESHSYNC_OK && result == 0 ? read_own(store, &record, &file, span) : result;
     } while (result == ESTALE && record.is.file == 0 && ++lookups < READ_LOOKUPS_MAX);
@@ -337,7 +342,7 @@ meshsync_status msy_cs_read_local(struct msy_cstore *store, const struct msy_con
 meshsync_status msy_cstore_read_raw(struct msy_cstore *store, const struct msy_content_root *root,
                                     uint64_t offset, void *buffer, size_t len)
 {
-    struct read_span span = {.offset = offset, .data = buffer, .len = len};
+    struct read_span span = {.offset = offset, .data = buffer, .len = len, .prefers_copies = true};
     store->raw_reads[root->id[0]]++;
     store->all_raw_reads++;
     const meshsync_status status = read_unverified(store, root, &span);

@@ -195,13 +195,36 @@ static void erasure_leaves_no_patch_from_or_to_the_content(void **state)
     msy_cstore_close(store);
 }
 
-static void erasure_waits_for_room_for_a_dependant_that_must_stay(void **state)
+static void the_budget_does_not_hold_up_an_erasure(void **state)
 {
     msy_cstore_close(open_patched(0));
     struct msy_cstore *store = store_open("a", 3 * (uint64_t)MIB);
     (void)state;
-    assert_int_equal(msy_cstore_erase(store, &roots[0], store_now_ms), MESHSYNC_E_STORE_FULL);
-    expect_versions(store, 0, VERSIONS);
+    OK(msy_cstore_erase(store, &roots[0], store_now_ms));
+    expect_versions(store, 1, VERSIONS);
+    msy_cstore_close(store);
+    expect_copies("a/data", 1);
+}
+
+static void small_reads_decode_a_block_once(void **state)
+{
+    struct msy_cstore *store = open_patched(0);
+    const meshsync_bytes expected = version(2);
+    struct msy_cstore_reader *reader = NULL;
+    uint8_t bytes[4096];
+    size_t got = 0;
+    (void)state;
+    OK(msy_cstore_reader_new(store, &roots[2], &reader));
+    for (size_t at = 0; at < MIB / 2; at += sizeof bytes) {
+        OK(msy_cstore_read(reader, at, bytes, sizeof bytes, &got));
+        assert_memory_equal(bytes, expected.data + at, sizeof bytes);
+        OK(msy_cstore_read_raw(store, &roots[2], at, bytes, sizeof bytes));
+        assert_memory_equal(bytes, expected.data + at, sizeof bytes);
+        if (at == 0) { /* Decoding the block again would now give other bytes. */
+            store_write_file(store_first_match("a/data/*.bin"), 0, foreign(0, MIB));
+        }
+    }
+    msy_cstore_reader_free(reader);
     msy_cstore_close(store);
 }
 
@@ -290,6 +313,21 @@ static void no_version_comes_to_depend_on_damaged_bytes(void **state)
     settle(store);
     assert_int_equal(depth_of(store, roots[1]), 0);
     expect_versions(store, 1, VERSIONS);
+    msy_cstore_close(store);
+}
+
+static void no_patch_is_made_from_a_damaged_target(void **state)
+{
+    struct msy_cstore *store = open_unpatched(0);
+    struct msy_cstore_link_job *job = NULL;
+    struct msy_cstore_link link = {.is_verified = false};
+    (void)state;
+    store_write_file(store_first_match("a/data/*.bin"), MIB, store_sample(3, 10));
+    OK(msy_cstore_link_build_new(store, &roots[0], &roots[1], 1, &job));
+    assert_int_equal(msy_cstore_link_run(job, NULL, NULL), MESHSYNC_E_NOT_FOUND);
+    msy_cstore_link_job_free(job);
+    assert_int_equal(msy_cstore_link_next(store, &roots[0], &link), MESHSYNC_E_END);
+    assert_false(store_info(store, roots[0]).is_complete);
     msy_cstore_close(store);
 }
 
@@ -478,23 +516,50 @@ static void patches_that_arrive_are_verified(void **state)
     msy_cstore_close(sender);
 }
 
+static void a_whole_copy_needs_no_base(void **state)
+{
+    static uint8_t data[SMALL_BYTES];
+    struct msy_cstore *store = store_open("a", 0);
+    struct msy_cstore_link_job *job = NULL;
+    struct msy_cstore_link link;
+    (void)state;
+    memcpy(data, foreign(0, SMALL_BYTES).data, SMALL_BYTES / 2);
+    roots[0] = store_add(store, msy_bytes(data, sizeof data));
+    roots[1] = store_add(store, foreign(0, SMALL_BYTES));
+    for (size_t i = 2; i-- > 0;) {
+        OK(msy_cstore_link_build_new(store, &roots[i], NULL, 1, &job));
+        assert_int_equal(msy_cstore_link_run(job, NULL, &link),
+                         i == 0 ? MESHSYNC_OK : MESHSYNC_E_UNSUPPORTED);
+        msy_cstore_link_job_free(job);
+    }
+    OK(msy_cstore_withdraw(store, &roots[0]));
+    OK(msy_cstore_remove(store, &roots[0]));
+    assert_false(store_info(store, roots[0]).is_complete);
+    OK(apply(store, &link, 1));
+    OK(store_read(store, roots[0], msy_bytes(data, sizeof data)));
+    msy_cstore_close(store);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         STORE_TESTS(versions_survive_crashes_rebuilding_and_conversion),
         STORE_TEST(another_process_reads_ranges_while_a_base_is_erased),
         STORE_TEST(erasure_leaves_no_patch_from_or_to_the_content),
-        STORE_TEST(erasure_waits_for_room_for_a_dependant_that_must_stay),
+        STORE_TEST(the_budget_does_not_hold_up_an_erasure),
+        STORE_TEST(small_reads_decode_a_block_once),
         STORE_TEST(a_base_stays_as_long_as_a_dependant_must),
         STORE_TESTS(a_damaged_base_is_repaired_for_all_its_dependants),
         STORE_TESTS(a_dependant_fetches_only_what_its_damaged_link_lacks),
         STORE_TEST(a_damaged_patch_makes_its_targets_absent),
         STORE_TEST(no_version_comes_to_depend_on_damaged_bytes),
+        STORE_TEST(no_patch_is_made_from_a_damaged_target),
         STORE_TEST(lineages_are_bounded),
         STORE_TEST(a_lack_of_memory_loses_nothing),
         STORE_TEST(a_new_path_finds_a_similar_file_and_a_pin_gets_a_plain_one),
         STORE_TEST(a_users_file_that_is_a_patch_stays),
         STORE_TEST(patches_that_arrive_are_verified),
+        STORE_TEST(a_whole_copy_needs_no_base),
     };
     return setenv("MESHSYNC_UNFINISHED", "patches", 1) != 0
                ? 1
