@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/entropy.h"
 #include "content_store/links.h"
 #include "unit/content_store/store_kit.h"
 
@@ -174,7 +175,8 @@ static void erasure_leaves_no_patch_from_or_to_the_content(void **state)
 {
     struct msy_cstore *store = open_patched(0);
     struct msy_cstore_link_job *job = NULL;
-    struct msy_cstore_link links[] = {own_link(store, roots[1]), own_link(store, roots[2]), {}};
+    struct msy_cstore_link links[] = {
+        own_link(store, roots[1]), own_link(store, roots[2]), {.is_verified = false}};
     (void)state;
     OK(msy_cstore_link_build_new(store, &roots[0], &roots[1], 1, &job));
     OK(msy_cstore_link_run(job, NULL, &links[2]));
@@ -333,7 +335,11 @@ static void no_patch_is_made_from_a_damaged_target(void **state)
 
 static void lineages_are_bounded(void **state)
 {
+#ifdef __SANITIZE_ADDRESS__
+    enum { COUNT = 34 }; /* The codec's buffers are slow to allocate. */
+#else
     enum { COUNT = 258 };
+#endif
     struct msy_cstore_options options = store_options("a", 0);
     struct msy_cstore *store = NULL;
     (void)state;
@@ -347,7 +353,7 @@ static void lineages_are_bounded(void **state)
         const struct msy_cstore_info info = store_info(store, roots[i]);
         assert_int_equal(info.is_split, depth_of(store, roots[i]) - 1 < 3);
     }
-    expect_versions(store, 254, COUNT);
+    expect_versions(store, COUNT - 4, COUNT);
     /* Once its patches outweigh a whole copy, a series starts again. */
     static uint8_t data[SMALL_BYTES];
     memcpy(data, store_sample(4, SMALL_BYTES).data, SMALL_BYTES);
@@ -387,6 +393,92 @@ static void a_lack_of_memory_loses_nothing(void **state)
         assert_int_equal(store_damage_count, 0);
         msy_cstore_close(store);
         msy_cstore_disk_free(options.disk);
+    }
+}
+
+enum { RANDOM_VERSIONS = 12, RANDOM_KEYS = 2, RANDOM_STEPS = 300, RANDOM_SEEDS = 2 };
+
+struct random_run {
+    struct msy_cstore_options options;
+    struct msy_cstore *store;
+    size_t live[RANDOM_KEYS]; /* RANDOM_VERSIONS for none. */
+};
+
+static void random_act(struct random_run *run, uint64_t dice)
+{
+    const size_t index = dice / 16 % RANDOM_VERSIONS;
+    const size_t key = dice / 1024 % RANDOM_KEYS;
+    const bool is_live = run->live[0] == index || run->live[1] == index;
+    struct msy_cstore *store = run->store;
+    struct msy_cstore_added added;
+    struct msy_content_root finished;
+    store_now_ms++;
+    switch (dice % 16) {
+    case 0:
+    case 1:
+        if (msy_cstore_add_bytes(store, version(index), &added, NULL) == MESHSYNC_OK) {
+            (void)store_use(store, key == 0 ? "a" : "b", &added.root);
+            run->live[key] = index;
+        }
+        break;
+    case 2: OK(msy_cstore_demote(store, &roots[index])); break;
+    case 3: OK(msy_cstore_remove(store, &roots[index])); break;
+    case 4:
+        if (!is_live && msy_cstore_erase(store, &roots[index], UINT64_MAX) == MESHSYNC_OK) {
+            struct msy_cstore_link link = {.is_verified = false};
+            assert_int_equal(msy_cstore_link_next(store, &roots[index], &link), MESHSYNC_E_END);
+            assert_int_equal(store_info(store, roots[index]).present_bytes, 0);
+        }
+        break;
+    case 5: OK(is_live ? msy_cstore_pin(store, &roots[index], msy_key_name("p")) : 0); break;
+    case 6: OK(msy_cstore_unpin(store, NULL, msy_key_name("p"))); break;
+    case 7:
+        msy_cstore_close(store);
+        OK(msy_cstore_open(&run->options, &run->store, NULL));
+        break;
+    default: (void)msy_cstore_patch_step(store, &finished); break;
+    }
+}
+
+static void random_upkeep_keeps_live_versions_and_leaves_nothing(void **state)
+{
+    (void)state;
+    version_bytes = SMALL_BYTES;
+    for (size_t i = 0; i < RANDOM_VERSIONS; i++) {
+        roots[i] = store_add(store_peer, version(i));
+    }
+    for (uint64_t seed = 1; seed <= RANDOM_SEEDS; seed++) {
+        struct random_run run = {.options = store_options("a", seed % 2 * 6 * SMALL_BYTES),
+                                 .live = {RANDOM_VERSIONS, RANDOM_VERSIONS}};
+        struct msy_prng prng;
+        msy_prng_init(&prng, seed);
+        OK(msy_cstore_disk_new(&store_alloc, &run.options.disk));
+        OK(msy_cstore_open(&run.options, &run.store, NULL));
+        for (int step = 0; step < RANDOM_STEPS; step++) {
+            uint32_t dice;
+            msy_prng_fill(&prng, &dice, sizeof dice);
+            random_act(&run, dice);
+            for (size_t i = 0; i < RANDOM_VERSIONS; i++) {
+                const bool is_stored = store_info(run.store, roots[i]).is_stored;
+                assert_true(is_stored || (i != run.live[0] && i != run.live[1]));
+                expect_versions(run.store, i, i + (is_stored && step % 50 == 49));
+            }
+        }
+        (void)store_use(run.store, "a", NULL);
+        (void)store_use(run.store, "b", NULL);
+        OK(msy_cstore_unpin(run.store, NULL, msy_key_name("p")));
+        msy_cstore_close(run.store);
+        run.options.bytes_max = 0;
+        OK(msy_cstore_open(&run.options, &run.store, NULL));
+        for (size_t i = 0; i < RANDOM_VERSIONS; i++) {
+            OK(msy_cstore_erase(run.store, &roots[i], UINT64_MAX));
+        }
+        const struct msy_cstore_totals totals = store_totals(run.store);
+        assert_int_equal(totals.disk_bytes, totals.garbage_bytes);
+        assert_int_equal(totals.kept_bytes + totals.cached_bytes + totals.complete_count, 0);
+        assert_int_equal(store_damage_count, 0);
+        msy_cstore_close(run.store);
+        msy_cstore_disk_free(run.options.disk);
     }
 }
 
@@ -555,6 +647,7 @@ int main(void)
         STORE_TEST(no_version_comes_to_depend_on_damaged_bytes),
         STORE_TEST(no_patch_is_made_from_a_damaged_target),
         STORE_TEST(lineages_are_bounded),
+        STORE_TEST(random_upkeep_keeps_live_versions_and_leaves_nothing),
         STORE_TEST(a_lack_of_memory_loses_nothing),
         STORE_TEST(a_new_path_finds_a_similar_file_and_a_pin_gets_a_plain_one),
         STORE_TEST(a_users_file_that_is_a_patch_stays),
