@@ -220,13 +220,16 @@ class Place:
 
 
 def until(condition, seconds, pause=0.05):
-    """Calls condition until it holds; its last result."""
-    deadline = time.monotonic() + seconds
+    """Calls condition until it holds; its last result. A long wait for a costly condition, such as
+    one that starts processes, polls less often, so that it leaves the processors to other work."""
+    begin = time.monotonic()
     while True:
+        asked = time.monotonic()
         result = condition()
-        if result or time.monotonic() > deadline:
+        now = time.monotonic()
+        if result or now > begin + seconds:
             return result
-        time.sleep(pause)
+        time.sleep(max(pause, min((now - begin) / 5, 10 * (now - asked), 10 * pause, 0.5)))
 
 
 def digests(nodes, space):
