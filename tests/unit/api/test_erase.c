@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "encrypted.h"
 #include "fs/tree.h"
 #include "node/common.h"
 
@@ -381,7 +382,7 @@ static void test_closing_scrubs_what_its_own_snapshot_kept(void **state)
         API_OK(meshsync_snapshot_open(space, &snapshot, &error));
         API_FAILS(MESHSYNC_E_BUSY, erase_in("r", "s/", NULL, &report, &error));
         assert_int_equal(report.held_by, MESHSYNC_HELD_BY_READER);
-        assert_true(is_on_disk("SECRET"));
+        assert_true(test_encrypted() || is_on_disk("SECRET"));
         API_OK(is_async ? meshsync_node_close_async(node, note_closed, &is_closed)
                         : meshsync_node_close(node));
         while (!atomic_load(&is_closed)) {
@@ -449,7 +450,7 @@ static void close_as_an_erasure_arrives(uint32_t changes, uint32_t rows)
     API_OK(meshsync_wait(spaces[1], &token, 0, API_WAIT_MS, &error));
     assert_int_equal(msy_store_flush(api_own(nodes[1])->store), MESHSYNC_OK);
     memcpy(folder, folders[1], sizeof folder);
-    assert_true(is_on_disk("SECRET"));
+    assert_true(test_encrypted() || is_on_disk("SECRET"));
 
     atomic_store(&hold.is_held, false);
     atomic_store(&hold.inbox_max, UINT32_MAX);
