@@ -119,9 +119,9 @@ def costs(checks: Checks, bucket: Bucket) -> None:
         path.write_bytes(edited(path.read_bytes()) if path.stat().st_size > MIB else b"")
     for what in "a damaged base", "no base":
         files["model"] = edited(files["model"])
-        checks.that(team.push(files["model"]) > MIB and "uploaded whole" in team.notes, what,
-                    team.notes)
-        team.expect(files, f"{what} only costs bytes")
+        size = team.push(files["model"])
+        checks.that(size < MIB // 4 and "cache lacks" in team.notes, what, (size, team.notes))
+        team.expect(files, f"{what} only costs the changed chunks")
         shutil.rmtree(team.ada.home / ".cache")
 
 
@@ -162,10 +162,13 @@ def pruning(checks: Checks, bucket: Bucket) -> None:
     data = chance.randbytes(SIZE)
     team = Team(checks, bucket, data)
     data = edited(data)
-    team.push(data)
+    shutil.rmtree(team.ada.home / ".cache")
+    checks.that(team.push(data) < SIZE // 2, "a plain base needs no cache either")
+    team.expect({"model": data}, "its patch is readable")
+    team.push(data := chance.randbytes(SIZE))
+    team.push(data := edited(data))
     answer = team.ada.must(*PRUNE)
     checks.that("patches on them" in answer.err + answer.out, "a base stays", answer)
-    team.expect({"model": data}, "and serves its dependant")
 
     before = set(bucket.names("packs/"))
     data = edited(data)

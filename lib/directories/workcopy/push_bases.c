@@ -246,9 +246,9 @@ void msy_wc_bases_end(struct msy_wc_bases *bases, meshsync_status outcome)
     }
     if (outcome == MESHSYNC_OK && bases->missed > 0) {
         msy_wc_note(call,
-                    "%s%s uploaded whole and not as a patch, because the cache lacks the previous "
-                    "version",
-                    bases->first_missed, bases->missed > 1 ? " and other files were" : " was");
+                    "the upload of %s%s may be larger than what changed, because the cache lacks "
+                    "the previous version",
+                    bases->first_missed, bases->missed > 1 ? " and other files" : "");
     }
     msy_wc_reuse_close(&bases->update);
     msy_buf_fini(&bases->files);

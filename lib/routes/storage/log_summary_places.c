@@ -226,13 +226,6 @@ meshsync_status msy_summary_places_learn(struct msy_packs *packs, meshsync_bytes
 
 /* ---- Catalogs ---- */
 
-static meshsync_status places_get_catalog(struct msy_pack_job *job)
-{
-    const struct msy_cstore_range range = {job->data_bytes,
-                                           job->object.bytes - MSY_COLD_TRAILER_BYTES};
-    return msy_pack_get(&job->object, range, &job->data, &job->error);
-}
-
 static meshsync_status places_end_catalog(struct msy_pack_job *job)
 {
     struct msy_packs *packs = job->user;
@@ -265,7 +258,7 @@ meshsync_status msy_summary_catalog_learn(struct msy_packs *packs,
         return status;
     }
     msy_packs_aim(packs, &packs->packs, number, job);
-    job->run = places_get_catalog;
+    job->run = msy_pack_job_get_catalog;
     job->end = places_end_catalog;
     job->user = packs;
     return msy_pack_jobs_start(job, packs->error);

@@ -123,3 +123,10 @@ meshsync_status msy_pack_jobs_finish(struct msy_pack_jobs *jobs, meshsync_status
     atomic_store(&jobs->is_cancelled, false);
     return status;
 }
+
+meshsync_status msy_pack_job_get_catalog(struct msy_pack_job *job)
+{
+    const struct msy_cstore_range range = {job->data_bytes,
+                                           job->object.bytes - MSY_COLD_TRAILER_BYTES};
+    return msy_pack_get(&job->object, range, &job->data, &job->error);
+}

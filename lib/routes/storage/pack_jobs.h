@@ -50,5 +50,7 @@ meshsync_status msy_pack_jobs_start(struct msy_pack_job *job, meshsync_error *er
 meshsync_status msy_pack_jobs_finish(struct msy_pack_jobs *jobs, meshsync_status status);
 /* Frees the buffers of finished jobs. */
 void msy_pack_jobs_trim(struct msy_pack_jobs *jobs);
+/* A `run` that reads the catalog of the job's pack into job->data. */
+meshsync_status msy_pack_job_get_catalog(struct msy_pack_job *job);
 
 #endif

@@ -10,8 +10,8 @@
 
 #include "fs/fs.h"
 #include "storage/marker.h"
-#include "storage/pack_chain.h"
 #include "storage/pack_damage.h"
+#include "storage/pack_matches.h"
 
 enum {
     PATCH_SHORTCUT_STEPS = 16, /* With a whole copy at step 256, a path has 15 + 15 patches. */
@@ -31,7 +31,8 @@ struct patcher {
     struct msy_pack_patching *patching;
     struct msy_pack_shared_file target_file, base_file;
     struct msy_patch_chain target, base;
-    uint64_t whole_bytes; /* The estimated size of a whole copy. */
+    struct msy_pack_matches matches; /* Unless empty, they stand in for the base's bytes. */
+    uint64_t whole_bytes;            /* The estimated size of a whole copy. */
     struct patch_draft patch, shortcut, whole;
 };
 
@@ -61,10 +62,14 @@ static meshsync_status patch_unless_stopped(struct patcher *patcher, meshsync_st
 static struct msy_patch_job patch_job(const struct patcher *patcher,
                                       const struct msy_content_root *base)
 {
+    const struct msy_buf *matches = &patcher->matches.list;
     return (struct msy_patch_job){.target_root = patcher->file->root,
                                   .base_root = *base,
                                   .target = &patcher->target,
-                                  .base = base->size > 0 ? &patcher->base : NULL};
+                                  .base =
+                                      base->size > 0 && matches->len == 0 ? &patcher->base : NULL,
+                                  .matches = (const void *)matches->data,
+                                  .matches_count = matches->len / sizeof(struct msy_patch_match)};
 }
 
 static bool patch_borrow(struct patcher *patcher, const struct msy_content_root *base)
@@ -109,7 +114,7 @@ static meshsync_status patch_tick_hashing(void *packs, uint64_t done_bytes, uint
     return msy_packs_tick(packs);
 }
 
-/* Shows that the draft yields the target from the lender's file. */
+/* Shows that the draft yields the target from patcher->base. */
 static meshsync_status patch_apply(struct patcher *patcher, struct patch_draft *draft)
 {
     struct msy_packs *packs = patcher->packs;
@@ -164,11 +169,11 @@ static meshsync_status patch_make(struct patcher *patcher, const struct msy_patc
     (void)unlinkat(dir_fd, PATCH_DRAFT_NAME, 0);
     draft->file.fd = openat(dir_fd, PATCH_DRAFT_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     const bool is_ready = draft->file.fd >= 0 && unlinkat(dir_fd, PATCH_DRAFT_NAME, 0) == 0 &&
-                          (base->size == 0 || msy_fs_stat(patcher->base_file.fd, &before) == 0);
+                          (job.base == NULL || msy_fs_stat(patcher->base_file.fd, &before) == 0);
     meshsync_status status =
         is_ready ? patch_write(patcher, &job, bytes_max, draft) : MESHSYNC_E_IO;
     status = status == MESHSYNC_OK ? patch_apply(patcher, draft) : status;
-    if (status == MESHSYNC_OK && base->size > 0) {
+    if (status == MESHSYNC_OK && job.base != NULL) {
         status = patch_check_base(patcher, base, &before);
     }
     if (status == MESHSYNC_OK &&
@@ -182,27 +187,51 @@ static meshsync_status patch_make(struct patcher *patcher, const struct msy_patc
     return patch_unless_stopped(patcher, status);
 }
 
+/* Makes the chunks that the file shares with the target of `lineage` stand in for that base. */
+static meshsync_status patch_match(struct patcher *patcher, struct msy_pack_chain *lineage,
+                                   uint64_t base_bytes)
+{
+    struct msy_pack_matches *matches = &patcher->matches;
+    struct msy_tree_cursor tree;
+    msy_pack_nodes_cursor(&patcher->file->nodes, &patcher->file->root, &tree);
+    const meshsync_status status = msy_pack_matches_find(matches, lineage, &tree);
+    msy_tree_cursor_fini(&tree);
+    patcher->base.plain = (struct msy_patch_source){msy_pack_matches_read, matches, base_bytes};
+    return status == MESHSYNC_OK && matches->list.len == 0 ? MESHSYNC_E_END : status;
+}
+
+/* Without the base's bytes, the patch copies only identical chunks. */
 static meshsync_status patch_make_from(struct patcher *patcher, const struct msy_content_root *base,
                                        struct patch_draft *draft)
 {
     struct msy_packs *packs = patcher->packs;
     const struct msy_pack_search search = {.standard = MSY_PACK_LASTING};
-    draft->link.base = *base;
-    meshsync_status status = patch_borrow(patcher, base)
-                                 ? msy_pack_path_find(packs, base, &search, &draft->path)
-                                 : MESHSYNC_E_END;
+    const bool has_bytes =
+        msy_root_compare(base, &patcher->patching->damaged) != 0 && patch_borrow(patcher, base);
+    draft->link = (struct msy_pack_link){.base = *base, .step = draft->link.step};
+    meshsync_status status = msy_pack_path_find(packs, base, &search, &draft->path);
     if (status != MESHSYNC_OK) {
         return status;
     }
     struct msy_pack_chain *lineage = msy_pack_chain_new(packs, &draft->path);
-    status = lineage != NULL ? msy_pack_chain_open(lineage, MSY_PACK_CHAIN_TABLES)
-                             : MESHSYNC_E_NO_MEMORY;
+    if (lineage == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    if (draft->path.count > 0) {
+        status =
+            msy_pack_chain_open(lineage, has_bytes ? MSY_PACK_CHAIN_TABLES : MSY_PACK_CHAIN_RANGES);
+    }
+    msy_pack_matches_init(&patcher->matches, packs->alloc, &patcher->target.plain);
+    status =
+        status == MESHSYNC_OK && !has_bytes ? patch_match(patcher, lineage, base->size) : status;
     if (status == MESHSYNC_OK) {
         status = patch_make(patcher, &lineage->patches,
                             patch_worthwhile_bytes(patcher->whole_bytes), draft);
     } else if (msy_packs_unless_lost(packs, status) == MESHSYNC_OK) {
         status = MESHSYNC_E_END;
     }
+    msy_pack_matches_fini(&patcher->matches);
+    patcher->matches = (struct msy_pack_matches){.list.len = 0};
     msy_pack_chain_free(lineage);
     return status;
 }
@@ -221,14 +250,17 @@ static meshsync_status patch_choose_base(struct patcher *patcher, struct msy_con
 {
     const struct msy_pack_patching *patching = patcher->patching;
     uint64_t least = patch_worthwhile_bytes(patcher->whole_bytes);
+    if (patching->is_related) {
+        *base = patching->bases[0];
+        return MESHSYNC_OK;
+    }
     for (uint32_t i = 0; i < patching->count; i++) {
         const struct msy_content_root *candidate = &patching->bases[i];
         uint64_t bytes = 0;
         if (!msy_packs_have(patcher->packs, candidate) || !patch_borrow(patcher, candidate)) {
             continue;
         }
-        const meshsync_status status =
-            patching->is_related ? MESHSYNC_OK : patch_estimate(patcher, candidate, &bytes);
+        const meshsync_status status = patch_estimate(patcher, candidate, &bytes);
         if (msy_files_ended(status) != MESHSYNC_OK) {
             return status;
         }
@@ -277,6 +309,9 @@ static meshsync_status patch_draft_all(struct patcher *patcher)
     struct msy_content_root base = {.size = 0};
     meshsync_status status = patch_choose_base(patcher, &base);
     status = status == MESHSYNC_OK ? patch_make_from(patcher, &base, patch) : status;
+    if (status == MESHSYNC_E_END && patching->damaged.size > 0) {
+        status = patch_make_from(patcher, &base, patch);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -347,7 +382,9 @@ static meshsync_status patch_run(struct patcher *patcher)
         return status == MESHSYNC_E_END ? patch_upload_whole(patcher) : status;
     }
     status = patch_upload(patcher, &patcher->patch);
-    return status == MESHSYNC_OK ? patch_upload(patcher, &patcher->shortcut) : status;
+    return status == MESHSYNC_OK && patch_is_enough(patcher, &patcher->shortcut)
+               ? patch_upload(patcher, &patcher->shortcut)
+               : status;
 }
 
 meshsync_status msy_packs_add_patched(struct msy_packs *packs, struct msy_pack_file *file,

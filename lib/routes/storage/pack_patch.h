@@ -8,7 +8,7 @@
 enum { MSY_PACK_BASES_MAX = 4 };
 
 struct msy_pack_patching {
-    /* The contents that may serve as the base. Their bytes come from the lender. */
+    /* The contents that may serve as the base. The lender may have their bytes. */
     struct msy_content_root bases[MSY_PACK_BASES_MAX];
     uint32_t count;
     bool is_related; /* The only one is an earlier version, so it is tried without a sample. */
