@@ -35,7 +35,7 @@ struct tnet_node {
     uint8_t device;
     bool forwards, retains, takes_over;
     bool has_links; /* It offers LINKS in its next sessions. */
-    bool is_deaf; /* Its state machine gets no messages, so that a test can answer them. */
+    bool is_deaf;   /* Its state machine gets no messages, so that a test can answer them. */
     /* May change each message that this node sends. */
     void (*tamper)(uint8_t message, uint8_t *body, size_t len);
 };
