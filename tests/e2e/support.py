@@ -220,16 +220,13 @@ class Place:
 
 
 def until(condition, seconds, pause=0.05):
-    """Calls condition until it holds; its last result. A long wait for a costly condition, such as
-    one that starts processes, polls less often, so that it leaves the processors to other work."""
-    begin = time.monotonic()
+    """Calls condition until it holds; its last result."""
+    deadline = time.monotonic() + seconds
     while True:
-        asked = time.monotonic()
         result = condition()
-        now = time.monotonic()
-        if result or now > begin + seconds:
+        if result or time.monotonic() > deadline:
             return result
-        time.sleep(max(pause, min((now - begin) / 5, 10 * (now - asked), 10 * pause, 0.5)))
+        time.sleep(pause)
 
 
 def digests(nodes, space):
