@@ -296,6 +296,37 @@ static bool search_has_part(const struct xfer_fetch *fetch, const struct xfer_wa
     return false;
 }
 
+/* Returns the request for a byte that its hub holds back until it has the rest, or NULL. */
+static const struct xfer_request *search_held_part(const struct xfer_fetch *fetch, uint64_t offset)
+{
+    XFER_EACH (xfer_request, part, &fetch->parts, in_owner) {
+        struct msy_byte_span lacking = part->range;
+        if (part->is_early && part->source->offer != XFER_COMPLETE &&
+            xfer_contains(part->claim, offset) &&
+            msy_spans_find(&fetch->missing, NULL, &part->source->has, &lacking)) {
+            return part;
+        }
+    }
+    return NULL;
+}
+
+/* Bytes in a held request do not count, because they wait for the hub's own search. Two hubs that
+ * wait for each other would otherwise stop counting up their distance. */
+static bool search_can_supply(const struct xfer_source *source, struct msy_byte_span wanted)
+{
+    const struct xfer_fetch *fetch = source->fetch;
+    struct msy_byte_span range = wanted;
+    while (range.first < range.end &&
+           msy_spans_find(&fetch->missing, msy_xfer_source_spans(source), NULL, &range)) {
+        const struct xfer_request *held = search_held_part(fetch, range.first);
+        if (held == NULL) {
+            return true;
+        }
+        range = xfer_span(xfer_min(held->claim.end, wanted.end), wanted.end);
+    }
+    return false;
+}
+
 /* Returns 0 if a peer has missing bytes of the want. Answers to questions from before `since_us`
  * are not waited for. */
 static unsigned search_direct(const struct xfer_fetch *fetch, const struct xfer_want *want,
@@ -303,12 +334,10 @@ static unsigned search_direct(const struct xfer_fetch *fetch, const struct xfer_
 {
     unsigned outcome = SEARCH_FAILED;
     XFER_EACH (xfer_source, source, &fetch->sources, in_fetch) {
-        struct msy_byte_span range = want->range;
         if (source->offer == XFER_UNKNOWN) {
             bool is_awaited = source->is_presumed || source->asked_us >= since_us;
             outcome = is_awaited && !source->peer->is_silent ? SEARCH_PENDING : outcome;
-        } else if (msy_xfer_source_is_usable(source) &&
-                   msy_spans_find(&fetch->missing, msy_xfer_source_spans(source), NULL, &range)) {
+        } else if (msy_xfer_source_is_usable(source) && search_can_supply(source, want->range)) {
             return 0;
         }
     }

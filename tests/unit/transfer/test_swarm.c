@@ -339,6 +339,13 @@ static void every_fetch_completes_with_patches_too(void **state)
     }
 }
 
+/* Each hub waits for the other, and one holds a request of which it has offered a part. */
+static void a_held_request_does_not_keep_a_cycle_alive(void **state)
+{
+    (void)state;
+    run_schedule(20260304, true);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -352,6 +359,7 @@ int main(void)
         cmocka_unit_test(a_futile_search_of_a_full_mesh_ends_quickly),
         cmocka_unit_test(every_fetch_completes_once_the_faults_end),
         cmocka_unit_test(every_fetch_completes_with_patches_too),
+        cmocka_unit_test(a_held_request_does_not_keep_a_cycle_alive),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
