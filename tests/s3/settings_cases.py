@@ -4,6 +4,7 @@ computed. Every request goes to loopback, and names under .invalid go to a proxy
 
 import calendar
 import email.utils
+import glob
 import json
 import subprocess
 import time
@@ -170,7 +171,8 @@ def routes(case):
                            https_proxy=tunnel.endpoint, no_proxy=None, NO_PROXY=None), "tls")
     case.equal(tunnel.requests, [], "loopback needs no proxy")
     for offset in "-1y", "+1y":  # The issuer has the other clock, since ASan allows no faketime.
-        untimely = certify("faketime", "-f", offset)
+        library, = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+        untimely = certify("env", f"LD_PRELOAD={library}", f"FAKETIME={offset}")
         server = case.enter_context(Proxy(case.server.port, untimely))
         case.fails("IO", "this machine's clock",
                    case.client(f"?endpoint={server.endpoint}", AWS_CA_BUNDLE=untimely[0]).list)

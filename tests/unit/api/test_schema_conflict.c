@@ -107,6 +107,7 @@ static void test_two_types(void **state)
     API_OK(meshsync_txn_begin(two.spaces[0], &txn, &error));
     API_OK(meshsync_txn_put(txn, "people", &(meshsync_path){parts, 2}, &phone, NULL, &error));
     API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
+    api_let_on(); /* Within one millisecond, the timestamps would not say who was first. */
     API_OK(two_make(&two, 1, MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, &error));
     API_OK(meshsync_put(two.spaces[1], "people", meshsync_bytes_of("carl"), &phone, NULL, &error));
     API_OK(two_make(&two, 0, MESHSYNC_MAP, MESHSYNC_VIEW_MV, &error));
