@@ -544,6 +544,7 @@ static void test_reads_at_a_time(void **state)
     meshsync_error error = {0};
     meshsync_history_change change = {.size = sizeof change};
     char text[32];
+    api_let_on(); /* The millisecond before the first write must not precede the space. */
     put_with(one->space, "a", "1", NULL, NULL);
     meshsync_history *history = history_of(one->space, "r", "a", NULL);
     API_OK(meshsync_history_next(history, &change, &error));
